@@ -180,12 +180,15 @@ pub struct ImportStatus {
     pub phase: ImportPhase,
     /// The bytes that the running copy has loaded.
     pub bytes_done: u64,
-    /// The estimated size of the source's rows.
+    /// The expected size of the copy. It is corrected after each table.
     pub bytes_total: u64,
     /// The seconds by which this node is behind the source, while it follows.
     pub lag_s: Option<u64>,
     /// The reason why the import makes no progress.
     pub problem: Option<String>,
+    /// The problem is permanent, so the node does not try again until `xenoncli import start` is repeated.
+    #[serde(default)]
+    pub is_stopped: bool,
     /// On the leader: the reason why the source and the cluster may differ.
     pub divergence: Option<String>,
     /// The source can follow the cluster.

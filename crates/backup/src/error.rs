@@ -8,6 +8,10 @@ use xenon_plan::SqlError;
 
 use crate::StreamError;
 
+/// The server errors that depend on the moment: network errors, lock conflicts, a killed statement, a changed table, and
+/// a server that is read-only or not ready.
+const PASSING_ERRORS: [u16; 11] = [1047, 1158, 1159, 1160, 1161, 1205, 1213, 1290, 1317, 1412, 1836];
+
 /// A failed copy. The message never contains a password.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the fields")]
@@ -87,6 +91,20 @@ impl CopyError {
     /// Returns whether a retry with another donor may succeed.
     pub fn is_donor_failure(&self) -> bool {
         matches!(self, Self::Donor { .. } | Self::DonorBusy { .. } | Self::Aborted { .. })
+    }
+
+    /// Returns whether the same copy would fail again until somebody removes the cause.
+    pub fn is_permanent(&self) -> bool {
+        match self {
+            Self::Sql(SqlError::Server { code, .. }) => !PASSING_ERRORS.contains(code),
+            Self::Sql(
+                SqlError::AccessDenied { .. } | SqlError::Unsupported { .. } | SqlError::Decode { .. },
+            )
+            | Self::Impossible { .. }
+            | Self::NoSpace { .. }
+            | Self::Keys { .. } => true,
+            _ => false,
+        }
     }
 
     pub(crate) fn io(doing: &'static str, path: &Path, source: io::Error) -> Self {

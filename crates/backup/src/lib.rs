@@ -6,6 +6,7 @@
 //! | Copy with xtrabackup or mariabackup | [`BackupSender`], [`BackupReceiver`], [`prepare_copy`], [`finalize_copy`] |
 //! | Copy over SQL | [`Export`], [`Load`] |
 //! | Copy an outside server into a running one | [`import_data`], [`Checksums`] |
+//! | Try such a copy without its rows | [`rehearse_snapshot`], [`rehearse_definitions`] |
 //! | Run a temporary server that receives or verifies a copy | [`Scratch`] |
 //! | Replace the data directory with a copy, or roll that back | [`Layout`], [`Swap`] |
 //! | Initialize an empty data directory | [`NewData`] |
@@ -57,8 +58,11 @@ pub use error::CopyError;
 pub use logical::accounts::AccountName;
 pub use logical::dump::{DumpRequest, Dumped, dump_tables};
 pub use logical::export::Export;
-pub use logical::import::{Checksums, ImportCopy, import_data, remove_import};
+pub use logical::import::{Checksums, ImportCopy, ImportProgress, import_data, remove_import};
 pub use logical::load::Load;
+pub use logical::rehearsal::{
+    LockedTable, Rehearsal, locked_tables, rehearse_definitions, rehearse_snapshot,
+};
 pub use logical::support::logical_copy_obstacle;
 pub use lost_tables::lost_tables;
 pub use new_data::NewData;

@@ -108,8 +108,8 @@ capabilities! {
     has_0900_collations: mysql since(8, 0, 0), mariadb NEVER;
     /// `sql_mode` accepts modes that MySQL 8.0 has removed, and that a copy into a later version must omit.
     has_retired_sql_modes: mysql before(8, 0, 0), mariadb NEVER;
-    /// A commit that waits for its acknowledgement keeps a global read lock from being granted.
-    waiting_commit_blocks_read_lock: mysql ALWAYS, mariadb NEVER;
+    /// `ROLLBACK TO SAVEPOINT` releases metadata locks even with `sql_log_bin` on. MariaDB keeps them (seen on 10.11).
+    releases_locks_while_logging: mysql ALWAYS, mariadb NEVER;
     /// A replica records a GTID together with its change, even for a non-transactional table.
     records_gtid_with_change: mysql ALWAYS, mariadb NEVER;
     /// The Aria engine is built in, and ARCHIVE and BLACKHOLE are not.

@@ -18,7 +18,9 @@ const VALUE_TOO_LONG: u16 = 1470;
 pub fn error_without_credentials(code: u16, message: &str) -> String {
     let Some((own, quoted)) = message.split_once('\'') else { return message.to_owned() };
     if code == SYNTAX_ERROR {
-        return format!("{own}{LEFT_OUT}");
+        let line = quoted.rsplit_once("' at line ").and_then(|(_, line)| line.parse::<u32>().ok());
+        let place = line.map(|line| format!(" at line {line}")).unwrap_or_default();
+        return format!("{own}{LEFT_OUT}{place}");
     }
     if code == VALUE_TOO_LONG
         && let Some((_, reason)) = quoted.rsplit_once('\'')
@@ -100,11 +102,15 @@ mod tests {
     #[test]
     fn errors_lose_quoted_credentials_and_keep_their_own_words() {
         for (code, message, kept) in [
-            (1064, "check the syntax to use near 'secret'' at line 1", "check the syntax to use near "),
+            (1064, "check the syntax to use near 'a' at line secret", "check the syntax to use near "),
             (1105, "Query: 'ALTER USER a IDENTIFIED BY 'secret''", "Query: 'ALTER USER a IDENTIFIED "),
         ] {
             assert_eq!(error_without_credentials(code, message), format!("{kept}{LEFT_OUT}"));
         }
+        assert_eq!(
+            error_without_credentials(1064, "near 'secret'' at line 3"),
+            format!("near {LEFT_OUT} at line 3")
+        );
         for (code, message) in [
             (1819, "Your password does not satisfy the current policy requirements"),
             (1045, "Access denied for user 'a'@'b' (using password: YES)"),

@@ -41,6 +41,11 @@ impl Survey {
         Ok(Survey { answers: ask_each(agents, &nodes, REQUEST_TIMEOUT).await, own: *own })
     }
 
+    /// Returns whether a node has given up after a permanent error.
+    pub fn is_stopped(&self) -> bool {
+        self.answers.iter().filter_map(import_of).any(|import| import.is_stopped)
+    }
+
     /// Returns whether every node has an import that satisfies `holds`.
     pub fn all(&self, holds: impl Fn(&ImportStatus) -> bool) -> bool {
         self.answers.iter().all(|answer| import_of(answer).is_some_and(&holds))
@@ -57,7 +62,7 @@ pub fn import_of(answer: &Answer) -> Option<&ImportStatus> {
 pub enum Progress {
     /// All nodes are done.
     Done(Survey),
-    /// A node has had a problem for too long.
+    /// A node has stopped, or has had a problem for too long.
     Stuck(Survey),
 }
 
@@ -82,7 +87,7 @@ pub async fn wait_for_nodes(
         }
         if survey.all(|import| import.problem.is_none()) {
             tolerance.renew();
-        } else if tolerance.is_over() {
+        } else if tolerance.is_over() || survey.is_stopped() {
             return Ok(Progress::Stuck(survey));
         }
         if next_report.is_over() {

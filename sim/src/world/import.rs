@@ -67,6 +67,7 @@ impl World {
             bytes_total: 0,
             lag_s: None,
             problem: None,
+            is_stopped: false,
             divergence: None,
             has_way_back: true,
             is_source_current: true,

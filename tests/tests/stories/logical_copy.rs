@@ -163,7 +163,7 @@ async fn nightly_copies_mariadb_with_a_name_that_its_backup_tool_cannot_lock() -
     story.cluster.end()
 }
 
-/// The primary's commits wait for the node that is being rebuilt, so the global read lock is not available.
+/// The primary's commits wait for the node that is being rebuilt, so there is no moment between two commits.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_copies_a_primary_whose_commits_wait() -> Result<()> {
     let options = options_of_release("5.7.20", 3)?;

@@ -55,6 +55,7 @@ mod http;
 mod hung_at_startup;
 mod hung_commits;
 mod import;
+mod import_copy;
 mod imported_dump;
 mod interrupted_shutdown;
 mod large_transactions;

@@ -44,7 +44,7 @@ pub(super) async fn all(cx: &Context, login: SourceLogin, named: Vec<NodeId>) ->
     }
     check_together(cx, &nodes)?;
     let login = settle_tls(login).await;
-    let (mut check, _) = this_node(cx, &login).await?;
+    let (mut check, own_facts) = this_node(cx, &login).await?;
     let own = check.obstacles.clone();
     let mut found = vec![(cx.me.clone(), own)];
     let with_data = nodes.iter().filter(|node| !node.facts.wish.witness);
@@ -59,6 +59,7 @@ pub(super) async fn all(cx: &Context, login: SourceLogin, named: Vec<NodeId>) ->
         found.push((id, other.obstacles));
     }
     check.obstacles = attributed(&found);
+    Box::pin(super::rehearsal::rehearse(cx, &login, &own_facts, &mut check)).await;
     if ids.len() == 1 {
         check
             .notes

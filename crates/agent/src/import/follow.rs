@@ -1,5 +1,6 @@
 //! M1: copies the source, follows it, and compares the tables, while the node has no cluster.
 
+use super::rehearsal::cause_of;
 use super::source::Source;
 use super::verify::verify;
 use super::{CHANNEL_TIMEOUT, Import, SEE_STATUS, TIMEOUT, ask_node, is_due, local_failure};
@@ -10,15 +11,20 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use xenon_api::{EventKind, Refusal, Verification};
-use xenon_backup::{CopyError, ImportCopy, import_data};
+use xenon_backup::{CopyError, ImportCopy, ImportProgress, import_data};
 use xenon_gtid::GtidSet;
 use xenon_mysql::{Applied, Control};
 use xenon_plan::observation::{ReceiverState, Replication};
 
 /// The least pause after a failed copy. A longer attempt is followed by a pause of its own length, to spare the source.
 const COPY_PAUSE_MIN: Duration = Duration::from_secs(3);
-/// The pause after a copy that has made the source's clients wait.
-const BUSY_SOURCE_PAUSE: Duration = Duration::from_secs(600);
+/// The first pause after a copy that has made the source's clients wait.
+const BUSY_SOURCE_PAUSE: Duration = Duration::from_secs(15);
+/// Each copy that has burdened the source in vain multiplies the pause by this.
+const PAUSE_FACTOR: u32 = 4;
+const COPY_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// The source cannot send the binary log from the node's position. MySQL 8.0 reports the second number.
+const POSITION_REJECTED: [u32; 2] = [1236, 13114];
 const RESTART_INTERVAL: Duration = Duration::from_secs(3);
 /// A node may need this long for the source's position at a cutover.
 const REACH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,10 +40,14 @@ enum Outcome {
 #[derive(Default)]
 pub(super) struct Follower {
     job: JoinSet<Outcome>,
-    progress: watch::Sender<u64>,
+    progress: watch::Sender<ImportProgress>,
     /// The failure of the last copy.
     failure: Option<Refusal>,
     retry_at: Option<Instant>,
+    /// The pause after the last copy that has burdened the source.
+    last_pause: Duration,
+    /// The position that the source had rejected before the last restart of the channel.
+    rejected_at: Option<GtidSet>,
     held_until: Option<Instant>,
     /// The channel has an outdated login.
     must_reconnect: bool,
@@ -49,7 +59,7 @@ impl Follower {
         !self.job.is_empty()
     }
 
-    pub(super) fn bytes_done(&self) -> u64 {
+    pub(super) fn progress(&self) -> ImportProgress {
         *self.progress.borrow()
     }
 
@@ -59,10 +69,28 @@ impl Follower {
         "the node follows the source".to_owned()
     }
 
-    /// Forgets a failure, so that the next attempt begins at once.
-    pub(super) fn retry(&mut self) {
-        self.failure = None;
-        self.retry_at = None;
+    /// Notes a copy that may succeed later, and schedules the next one.
+    fn postpone(&mut self, error: &anyhow::Error, took: Duration) {
+        let had_snapshot = self.progress.send_replace(ImportProgress::default()).total.is_some();
+        let (what, remedy, mut pause) = match error.downcast_ref() {
+            Some(CopyError::DonorBusy { cause, .. }) => (
+                format!("the copy has made way for the source's clients: {cause}"),
+                "suspend schema changes and long XA transactions on the source",
+                BUSY_SOURCE_PAUSE,
+            ),
+            _ => (format!("the copy has failed: {error:#}"), "remove the cause", COPY_PAUSE_MIN),
+        };
+        if had_snapshot || pause == BUSY_SOURCE_PAUSE {
+            pause = (self.last_pause * PAUSE_FACTOR).clamp(pause, COPY_PAUSE_MAX);
+            self.last_pause = pause;
+        }
+        let pause = pause.max(took);
+        self.retry_at = Some(Instant::now() + pause);
+        let hint = format!(
+            "{remedy}. The agent tries again after {} s, or when you repeat xenoncli import start",
+            pause.as_secs()
+        );
+        self.failure = Some(Refusal::new(what, hint));
     }
 
     pub(super) fn reconnect(&mut self) {
@@ -80,6 +108,9 @@ impl Import {
         if let Some(Ok(outcome)) = self.follower.job.try_join_next() {
             self.on_outcome(cx, outcome).await?;
         }
+        if let Some(stop) = &self.record.stop {
+            return Err(stop.clone());
+        }
         if self.record.is_copied {
             let is_free = !self.follower.is_busy() && is_due(self.follower.held_until);
             return if is_free { self.follow(cx).await } else { Ok(()) };
@@ -89,7 +120,22 @@ impl Import {
             self.begin_copy(cx);
         }
         // The failure stays visible until the next attempt has loaded something.
-        self.follower.failure.clone().filter(|_| self.follower.bytes_done() == 0).map_or(Ok(()), Err)
+        self.follower.failure.clone().filter(|_| self.follower.progress().done == 0).map_or(Ok(()), Err)
+    }
+
+    /// Forgets all failures, so that the next attempt begins at once.
+    pub(super) async fn retry(&mut self, cx: &Context) -> Result<(), Refusal> {
+        self.follower.failure = None;
+        self.follower.retry_at = None;
+        self.follower.last_pause = Duration::ZERO;
+        self.follower.rejected_at = None;
+        self.update(cx, |record| record.stop = None).await
+    }
+
+    /// Stops this node's import until the operator repeats the start, and returns the reason as an error.
+    async fn stop(&mut self, cx: &Context, reason: Refusal) -> Result<(), Refusal> {
+        self.update(cx, |record| record.stop = Some(reason.clone())).await?;
+        Err(reason)
     }
 
     fn begin_copy(&mut self, cx: &Arc<Context>) {
@@ -115,11 +161,13 @@ impl Import {
                 self.update(cx, |record| (record.is_copied, record.notes) = (true, notes)).await
             }
             Outcome::Copied(Err(error), took) => {
-                self.follower.progress.send_replace(0);
-                let (failure, pause) = copy_failure(&error);
-                self.follower.retry_at = Some(Instant::now() + took.max(pause));
-                self.follower.failure = Some(failure);
-                Ok(())
+                // The pause also holds if a stop cannot be saved.
+                self.follower.postpone(&error, took);
+                let Some(error) = error.downcast_ref::<CopyError>().filter(|it| it.is_permanent()) else {
+                    return Ok(());
+                };
+                let hint = "remove the cause, and repeat xenoncli import start; or: xenoncli import abort";
+                self.stop(cx, Refusal::new(format!("the copy has failed: {}", cause_of(error)), hint)).await
             }
             Outcome::Verified(result) => self.update(cx, |record| record.verification = Some(result)).await,
         }
@@ -139,15 +187,29 @@ impl Import {
         let is_working = |it: &Replication| {
             it.applier_running && (it.receiver != ReceiverState::Stopped || !server.unapplied().is_empty())
         };
+        let is_rejected = |it: &&Replication| {
+            it.receiver == ReceiverState::Stopped && POSITION_REJECTED.contains(&it.receiver_errno)
+        };
+        let rejected = channel.filter(is_rejected);
+        // A crash of the source can cause the same error once.
+        if let Some(channel) = rejected
+            && self.follower.rejected_at.as_ref() == Some(&server.executed)
+        {
+            return self.stop(cx, missing_logs(&self.source, channel)).await;
+        }
         if (!channel.is_some_and(is_working) || self.follower.must_reconnect)
             && is_due(self.follower.retry_at)
         {
             self.follower.retry_at = Some(Instant::now() + RESTART_INTERVAL);
             self.restart_channel(cx).await?;
             self.follower.must_reconnect = false;
+            self.follower.rejected_at = rejected.map(|_| server.executed.clone());
         }
         let Some(channel) = channel else { return Ok(()) };
-        self.follower.lag_s = channel.seconds_behind;
+        // Without a receiver, the server can report no lag although it is far behind.
+        if channel.receiver == ReceiverState::Running {
+            self.follower.lag_s = channel.seconds_behind;
+        }
         if !channel.applier_error.is_empty() {
             let hint = "remove the cause on this node with sql_log_bin = 0, or: xenoncli import abort";
             return Err(Refusal::new(
@@ -250,18 +312,15 @@ pub(super) async fn own_control(cx: &Context) -> Result<Control, Refusal> {
     Ok(control)
 }
 
-/// Returns the report of a failed copy, and the least pause before the next one.
-fn copy_failure(error: &anyhow::Error) -> (Refusal, Duration) {
-    if let Some(CopyError::DonorBusy { cause, .. }) = error.downcast_ref() {
-        let hint = "suspend schema changes, long statements and XA transactions on the source, and repeat xenoncli \
-                    import start; otherwise the agent tries again in ten minutes";
-        return (
-            Refusal::new(format!("the copy has made way for the source's clients: {cause}"), hint),
-            BUSY_SOURCE_PAUSE,
-        );
-    }
-    let hint = "remove the cause, and the agent repeats the copy; or: xenoncli import abort";
-    (Refusal::new(format!("the copy has failed: {error:#}"), hint), COPY_PAUSE_MIN)
+fn missing_logs(source: &Source, channel: &Replication) -> Refusal {
+    Refusal::new(
+        format!(
+            "{source} no longer has the binary logs that continue this node's copy: {}",
+            channel.receiver_error
+        ),
+        "make the source keep its logs longer, and copy again: run xenoncli import abort, drop the node's databases, \
+         and follow xenoncli import check",
+    )
 }
 
 async fn copy(cx: &Context, source: &Source, options: ImportCopy) -> Result<Vec<String>> {

@@ -8,6 +8,7 @@ mod check;
 mod cutover;
 mod follow;
 mod record;
+mod rehearsal;
 mod source;
 mod start;
 mod verify;
@@ -99,10 +100,11 @@ impl Import {
             source: self.source.to_string(),
             nodes: plan.nodes.clone(),
             phase,
-            bytes_done: self.follower.bytes_done(),
-            bytes_total: plan.row_bytes,
+            bytes_done: self.follower.progress().done,
+            bytes_total: self.follower.progress().total.unwrap_or(plan.row_bytes),
             lag_s: self.follower.lag_s.filter(|_| phase == ImportPhase::Following),
             problem: self.problem.clone(),
+            is_stopped: self.stage.is_none() && self.record.stop.is_some(),
             divergence: self.leader.divergence.clone(),
             has_way_back: plan.has_way_back,
             is_source_current: self.leader.is_source_current,

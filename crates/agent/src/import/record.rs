@@ -24,6 +24,9 @@ pub(super) struct Record {
     pub(super) verification: Option<Verification>,
     /// The known differences between the source and the copy.
     pub(super) notes: Vec<String>,
+    /// The permanent error that has stopped the import. A restarted agent must not copy the source again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) stop: Option<Refusal>,
 }
 
 impl Record {
@@ -36,6 +39,7 @@ impl Record {
             closes_source: false,
             verification: None,
             notes: Vec::new(),
+            stop: None,
         }
     }
 

@@ -8,7 +8,7 @@ use crate::io::Context;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use xenon_api::{EventKind, ImportPlan, ImportRequest, Refusal, Reply, SourceLogin};
 use xenon_dialect::Dialect;
 use xenon_election::NodeId;
@@ -36,10 +36,11 @@ pub(crate) async fn start_from_file(cx: &Arc<Context>, path: &Path) -> String {
         Err(error) => return format!("bootstrap.import-from, {}, is not usable: {error}", path.display()),
     };
     let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0 };
+    let began = Instant::now();
     match Box::pin(answer(Arc::clone(cx), request, String::new())).await {
         Reply::Ok(_) => "the import has begun".to_owned(),
         Reply::Refused(refusal) => {
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE.max(began.elapsed() * 4)).await;
             format!("the import of bootstrap.import-from cannot begin: {refusal}")
         }
     }
@@ -130,7 +131,7 @@ pub(super) async fn join(
                 import.follower.reconnect();
             }
             if may_begin {
-                import.follower.retry();
+                import.retry(cx).await?;
             }
             import.update(cx, |record| record.plan = plan).await?;
         }

@@ -1,16 +1,20 @@
 //! Copies accounts as statements, because the grant tables of two release series differ.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use mysql_async::Row;
 use xenon_mysql::OWN_ACCOUNTS;
 use xenon_mysql::literal::{identifier, quoted};
 use xenon_plan::SqlError;
+use xenon_plan::import::is_provider_account;
 
 use super::connection::{Connection, bytes, strings};
 use super::definition::find;
 
 /// The server keeps the grants on a table, column or routine that was dropped, but does not accept new ones.
 const NO_SUCH_OBJECT: [u16; 3] = [1146, 1054, 1305];
+/// The server has not loaded an account of its grant tables, such as one for a host name under `skip_name_resolve`.
+const NOT_LOADED: [u16; 3] = [1133, 1141, 1396];
 /// The agent's account may not pass `PROXY` on.
 const NO_PROXY_GRANT: u16 = 1698;
 /// The privileges that replace `SET_USER_ID` from MySQL 8.2 on.
@@ -55,43 +59,75 @@ fn in_sql(connection: &Connection, name: &AccountName) -> String {
     }
 }
 
-pub(super) async fn read(connection: &mut Connection) -> Result<Vec<Account>, SqlError> {
+/// Reads the accounts to copy, and adds a note on each other one.
+pub(super) async fn read(
+    connection: &mut Connection,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Account>, SqlError> {
     if connection.dialect.prints_hashes_as_hex() {
         connection.run("SET print_identified_with_as_hex = ON").await?;
     }
+    let (providers, names): (Vec<_>, Vec<_>) =
+        names(connection).await?.into_iter().partition(|(user, _)| is_provider_account(user));
+    notes.extend(
+        providers.iter().map(|name| format!("{} belongs to the provider, and is left out", describe(name))),
+    );
+    let mut secondary_passwords = secondary_passwords(connection).await?;
+    let statements: Vec<_> = names.iter().flat_map(|name| show(connection, name)).collect();
+    let shown = connection.each(&statements).await?;
+    let texts =
+        |rows: &[Row]| rows.iter().filter_map(|row| bytes(row, 0)).map(<[u8]>::to_vec).collect::<Vec<_>>();
     let mut accounts = Vec::new();
-    for name in names(connection).await? {
-        let account = in_sql(connection, &name);
-        let create = if is_public(connection, &name) {
-            None
-        } else if is_hostless_role(connection, &name) {
-            Some(format!("CREATE ROLE {account}").into())
-        } else {
-            bytes(&connection.row(format!("SHOW CREATE USER {account}")).await?, 0).map(<[u8]>::to_vec)
-        };
-        let rows = connection.rows(format!("SHOW GRANTS FOR {account}")).await?;
-        let grants = rows.iter().filter_map(|row| bytes(row, 0)).map(<[u8]>::to_vec).collect();
-        let secondary_password = secondary_password(connection, &name).await?;
-        accounts.push(Account { name, create, grants, secondary_password });
+    for (name, results) in names.into_iter().zip(shown.as_chunks().0) {
+        match results {
+            [Ok(create), Ok(grants)] => {
+                let secondary_password = secondary_passwords.remove(&name);
+                accounts.push(Account {
+                    name,
+                    create: texts(create).pop(),
+                    grants: texts(grants),
+                    secondary_password,
+                });
+            }
+            [Err(error), _] | [_, Err(error)] => {
+                if !NOT_LOADED.iter().any(|code| error.is_code(*code)) {
+                    return Err(error.clone());
+                }
+                notes.push(format!("{} is ignored by the source itself, and is left out", describe(&name)));
+            }
+        }
     }
     // A default role must exist before its users.
     accounts.sort_by_key(|it| it.create.as_ref().is_some_and(|sql| find(sql, b" DEFAULT ROLE ").is_some()));
     Ok(accounts)
 }
 
-async fn secondary_password(
-    connection: &mut Connection,
-    name: &AccountName,
-) -> Result<Option<String>, SqlError> {
+/// Returns the queries for the statement that creates an account, and for its grants.
+fn show(connection: &Connection, name: &AccountName) -> [String; 2] {
+    let account = in_sql(connection, name);
+    let create = if is_public(connection, name) {
+        "SELECT NULL".to_owned()
+    } else if is_hostless_role(connection, name) {
+        format!("SELECT {}", quoted(&format!("CREATE ROLE {account}")))
+    } else {
+        format!("SHOW CREATE USER {account}")
+    };
+    [create, format!("SHOW GRANTS FOR {account}")]
+}
+
+async fn secondary_passwords(connection: &mut Connection) -> Result<BTreeMap<AccountName, String>, SqlError> {
     if !connection.dialect.has_dynamic_privileges() {
-        return Ok(None);
+        return Ok(BTreeMap::new());
     }
-    let sql = format!(
-        "SELECT HEX(JSON_EXTRACT(User_attributes, {SECONDARY_PASSWORD})) FROM mysql.user {}",
-        is_row_of(name)
-    );
-    let rows = connection.rows(sql).await?;
-    Ok(rows.first().and_then(|row| bytes(row, 0)).map(|digits| String::from_utf8_lossy(digits).into_owned()))
+    let password = format!("JSON_EXTRACT(User_attributes, {SECONDARY_PASSWORD})");
+    let rows = connection
+        .rows(format!("SELECT User, Host, HEX({password}) FROM mysql.user WHERE {password} IS NOT NULL"))
+        .await?;
+    Ok(rows.iter().map(strings).map(|[user, host, digits]| ((user, host), digits)).collect())
+}
+
+pub(super) fn describe((user, host): &AccountName) -> String {
+    format!("the account {}@{}", quoted(user), quoted(host))
 }
 
 fn is_row_of((user, host): &AccountName) -> String {
@@ -119,7 +155,7 @@ impl Account {
     }
 
     pub(super) fn describe(&self) -> String {
-        format!("the account {}@{}", quoted(&self.name.0), quoted(&self.name.1))
+        describe(&self.name)
     }
 
     pub(super) async fn create(&self, target: &mut Connection) -> Result<(), SqlError> {
@@ -158,7 +194,7 @@ impl Account {
                 result => result?,
             }
         }
-        Ok((!left_out.is_empty()).then(|| format!("{account} was copied without: {}", left_out.join(", "))))
+        Ok((!left_out.is_empty()).then(|| format!("{account} is copied without: {}", left_out.join(", "))))
     }
 }
 

@@ -23,6 +23,12 @@ const LOCAL_TABLES: [&str; 11] = [
     "ndb_binlog_index",
 ];
 
+/// The other tables that a server or its plugins keep in `mysql`. A `*` stands for any ending.
+const BUILT_IN_TABLES: &str = "audit_log_* backup_* column_* columns_priv component db default_roles engine_cost event \
+     firewall_* func general_log* global_grants global_priv gtid_* help_* host index_stats innodb_* ndb_* \
+     password_* plugin proc procs_priv proxies_priv replication_* role_edges roles_mapping server_cost servers \
+     slow_log* spider_* table_stats tables_priv time_zone* user wsrep_* xenon_*";
+
 /// The schemas that every server has for itself.
 const SYSTEM_SCHEMAS: [&str; 5] = ["mysql", "sys", "information_schema", "performance_schema", "ndbinfo"];
 
@@ -40,9 +46,19 @@ impl Scope {
         // Older servers list every directory, such as lost+found, with this prefix.
         !name.starts_with("#mysql50#") && (self == Scope::Server || !SYSTEM_SCHEMAS.contains(&name))
     }
+
+    /// A managed service logs its writes to its own tables in `mysql`, so a replica needs them.
+    fn has_table(self, (schema, name): &(String, String)) -> bool {
+        let matches = |pattern: &str| {
+            pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start))
+        };
+        let is_built_in =
+            || LOCAL_TABLES.contains(&name.as_str()) || BUILT_IN_TABLES.split_ascii_whitespace().any(matches);
+        self.has_schema(schema) || schema == "mysql" && !is_built_in()
+    }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Access {
     /// The table has no snapshots, so it is read under a table lock.
     Locked,
@@ -52,7 +68,7 @@ pub(super) enum Access {
     NoRows,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Table {
     /// The schema and the name.
     pub(super) names: (String, String),
@@ -63,12 +79,17 @@ pub(super) struct Table {
     pub(super) access: Access,
     pub(super) is_system: bool,
     pub(super) is_versioned: bool,
+    /// The size of the rows according to the server's statistics.
+    pub(super) bytes: u64,
+    is_sequence: bool,
     is_in_memory: bool,
 }
 
+/// Lists the tables of a copy. Small ones come before large ones, so that most tables are released early.
 pub(super) async fn in_scope(connection: &mut Connection, scope: Scope) -> Result<Vec<Table>, SqlError> {
     let mut found = tables(connection, "TRUE").await?;
-    found.retain(|table| scope.has_schema(&table.names.0));
+    found.retain(|table| scope.has_table(&table.names));
+    found.sort_by_key(|table| (!table.is_system, !table.is_sequence, table.bytes));
     // A running target keeps the rows of MEMORY tables, and needs them to apply the source's changes.
     for table in found.iter_mut().filter(|table| table.is_in_memory && scope == Scope::Application) {
         table.access = Access::Locked;
@@ -79,13 +100,13 @@ pub(super) async fn in_scope(connection: &mut Connection, scope: Scope) -> Resul
 /// Lists the tables that match `filter`: system tables first, then sequences, which the defaults of other tables can refer to.
 pub(super) async fn tables(connection: &mut Connection, filter: &str) -> Result<Vec<Table>, SqlError> {
     let sql = format!(
-        "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, UPPER(ENGINE) FROM information_schema.TABLES \
+        "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, UPPER(ENGINE), DATA_LENGTH FROM information_schema.TABLES \
          WHERE TABLE_TYPE <> 'VIEW' AND TABLE_SCHEMA NOT IN {VIRTUAL_SCHEMAS} AND {filter} \
          ORDER BY TABLE_SCHEMA <> 'mysql', TABLE_TYPE <> 'SEQUENCE', 1, 2"
     );
     let mut tables = Vec::new();
     for row in connection.rows(sql).await? {
-        let [schema, name, kind, engine] = strings(&row);
+        let [schema, name, kind, engine, bytes] = strings(&row);
         let is_local = schema == "mysql" && LOCAL_TABLES.contains(&name.as_str());
         let is_help = schema == "mysql" && name.starts_with("help_");
         // MySQL creates these when it initialises the new data directory.
@@ -105,6 +126,8 @@ pub(super) async fn tables(connection: &mut Connection, filter: &str) -> Result<
             access,
             is_system: schema == "mysql" || schema == "sys",
             is_versioned: kind == "SYSTEM VERSIONED",
+            bytes: bytes.parse().unwrap_or(0),
+            is_sequence: kind == "SEQUENCE",
             is_in_memory: engine == "MEMORY",
             names: (schema, name),
         });

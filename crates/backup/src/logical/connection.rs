@@ -20,6 +20,8 @@ use crate::CopyError;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The deadline of a statement, and of each row of a streamed result.
 const TIMEOUT: Duration = Duration::from_secs(300);
+/// The number of statements that share a round trip.
+const BATCH_STATEMENTS: usize = 500;
 
 /// Results are not converted, and every value that a table can hold is accepted. `NO_DIR_IN_CREATE` places tables with
 /// `DATA DIRECTORY` inside the copy.
@@ -30,6 +32,7 @@ pub(crate) const SESSION: &str = "SET NAMES utf8mb4; SET character_set_results =
      lock_wait_timeout = 1 /*!80030 , show_gipk_in_create_table_and_information_schema = ON */";
 
 /// The address and login of a server.
+#[derive(Clone)]
 pub(crate) struct Server {
     options: Opts,
     pub(crate) dialect: Dialect,
@@ -53,7 +56,7 @@ impl Server {
         let no_limits = if self.dialect.has_max_statement_time() {
             "max_statement_time = 0, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0"
         } else {
-            "max_execution_time = 0"
+            "max_execution_time = 0 /*!80003 , information_schema_stats_expiry = 0 */"
         };
         connection.run(format!("{SESSION}, {no_limits}")).await?;
         Ok(connection)
@@ -79,6 +82,81 @@ impl Connection {
 
     pub(crate) async fn row(&mut self, sql: impl AsRef<[u8]>) -> Result<Row, SqlError> {
         self.rows(sql).await?.pop().ok_or_else(|| SqlError::decode(&self.what, "no row"))
+    }
+
+    /// Runs statements in one round trip. Returns the results of those before the first error, and that error.
+    pub(crate) async fn until_error(
+        &mut self,
+        statements: &[impl AsRef<str>],
+    ) -> (Vec<Vec<Row>>, Result<(), SqlError>) {
+        let mut results = Vec::new();
+        if statements.is_empty() {
+            return (results, Ok(()));
+        }
+        let sql = statements.iter().map(AsRef::as_ref).collect::<Vec<_>>().join(";");
+        let collect = async {
+            let mut result = self.conn.query_iter(sql).await?;
+            for _ in statements {
+                let mut rows = Vec::new();
+                while let Some(row) = result.next().await? {
+                    rows.push(row);
+                }
+                results.push(rows);
+            }
+            result.drop_result().await
+        };
+        let outcome = with_deadline(&self.what, collect).await;
+        (results, outcome)
+    }
+
+    /// Runs statements in few round trips, and returns their results.
+    pub(crate) async fn all(&mut self, statements: &[impl AsRef<str>]) -> Result<Vec<Vec<Row>>, SqlError> {
+        let mut all = Vec::new();
+        for batch in statements.chunks(BATCH_STATEMENTS) {
+            let (results, outcome) = self.until_error(batch).await;
+            outcome?;
+            all.extend(results);
+        }
+        Ok(all)
+    }
+
+    pub(crate) async fn several<const N: usize>(
+        &mut self,
+        statements: [&str; N],
+    ) -> Result<[Vec<Row>; N], SqlError> {
+        let results = self.all(&statements).await?;
+        results.try_into().map_err(|_| SqlError::decode(&self.what, "a result is missing"))
+    }
+
+    /// Like [`Connection::all`], but continues after a statement that the server rejects.
+    pub(crate) async fn each(
+        &mut self,
+        statements: &[String],
+    ) -> Result<Vec<Result<Vec<Row>, SqlError>>, SqlError> {
+        let mut all = Vec::new();
+        while let Some(batch) =
+            statements.get(all.len()..).and_then(|rest| rest.chunks(BATCH_STATEMENTS).next())
+        {
+            let (results, outcome) = self.until_error(batch).await;
+            all.extend(results.into_iter().map(Ok));
+            match outcome {
+                Err(error) if error.leaves_session_usable() => all.push(Err(error)),
+                outcome => outcome?,
+            }
+        }
+        Ok(all)
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.conn.id()
+    }
+
+    /// Ends another session of the same account.
+    pub(crate) async fn kill(&mut self, session: u32) {
+        // The session may have ended by itself, and its owner closes it in any case.
+        if let Err(error) = self.run(format!("KILL {session}")).await {
+            tracing::debug!(%error, session, "cannot end a session of a logical copy");
+        }
     }
 
     /// Passes each row of a short result to `visit`, without keeping the rows in memory.

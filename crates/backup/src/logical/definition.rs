@@ -1,5 +1,6 @@
 //! Reads a table's definition, and corrects what `SHOW CREATE TABLE` prints inexactly.
 
+use mysql_async::Row;
 use xenon_mysql::literal::identifier;
 use xenon_plan::SqlError;
 
@@ -54,16 +55,20 @@ pub(super) struct Definition {
 
 impl Definition {
     pub(super) async fn read(connection: &mut Connection, table: &str) -> Result<Self, SqlError> {
-        let row = connection.row(format!("SHOW CREATE TABLE {table}")).await?;
-        let sql = without_archive_counter(bytes(&row, 1).unwrap_or_default());
+        let [created, columns] = connection
+            .several([&format!("SHOW CREATE TABLE {table}"), &format!("SHOW COLUMNS FROM {table}")])
+            .await?;
         let column = |row| {
             let [name, column_type, _, _, default, extra] = strings(row);
             let data_type = column_type.split(['(', ' ']).next().unwrap_or_default().to_owned();
             ColumnInfo { name: identifier(&name), data_type, default, extra }
         };
-        let columns =
-            connection.rows(format!("SHOW COLUMNS FROM {table}")).await?.iter().map(column).collect();
-        Ok(Self { sql, columns })
+        Ok(Self { sql: Self::statement(&created), columns: columns.iter().map(column).collect() })
+    }
+
+    /// Returns the statement in the result of `SHOW CREATE TABLE`.
+    pub(super) fn statement(shown: &[Row]) -> Vec<u8> {
+        without_archive_counter(shown.first().and_then(|row| bytes(row, 1)).unwrap_or_default())
     }
 
     /// Returns the `ALTER TABLE` clauses that set the defaults which the statement misprints.

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 use xenon_mysql::literal::quoted;
 use xenon_mysql::{MysqlClient, mariadb_set_position_sql};
 
 use super::WHAT;
-use super::catalog::{Scope, Table};
-use super::connection::{Connection, Server, strings};
+use super::catalog::{Access, Scope, Table};
+use super::connection::{Connection, Server};
 use super::definition::Definition;
 use super::frame::{Frame, Kind, malformed};
 use super::rows::TableCheck;
-use super::snapshot::{DonorSnapshot, Reader};
+use super::snapshot::DonorSnapshot;
 use super::support::logical_copy_obstacle;
 use super::table::{Sink, export_content};
 use super::worker::{Worker, cancelled};
@@ -23,10 +23,6 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(80);
 const CHUNK_BYTES: usize = 64 << 10;
 /// Small non-transactional tables fit into the queue, so their locks do not depend on the recipient's speed.
 const QUEUED_CHUNKS_MAX: usize = 256;
-const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// Statements queue up behind DDL that waits for the copy. On a primary, the copy gives way to them.
-const BLOCKED_CLIENTS: &str = "SELECT ID FROM information_schema.PROCESSLIST WHERE NOT @@global.read_only \
-     AND STATE = 'Waiting for table metadata lock' AND TIME >= 5 LIMIT 1";
 
 /// A logical copy that is being read from a server. Dropping it releases its locks.
 #[derive(Debug)]
@@ -64,52 +60,45 @@ async fn export(server: Server, mut output: Output, throttle_mib_s: u32) -> Resu
         false => mariadb_set_position_sql(&snapshot.position),
         true => format!("SET GLOBAL gtid_purged = {}", quoted(&snapshot.position.to_string())),
     };
-    send_snapshot(snapshot, &mut output, throttle_mib_s).await?;
+    send_snapshot(snapshot, &mut output, throttle_mib_s, drop).await?;
     output.send([Frame::new(Kind::Name, "the GTID position"), Frame::new(Kind::Sql, set_position)]).await?;
     output.finish().await
 }
 
-/// Sends all definitions and rows, and releases the snapshot.
+/// Sends all definitions and rows, and releases the snapshot. `on_total` receives the expected length of the stream,
+/// whenever a table's real size has replaced its estimate.
 pub(super) async fn send_snapshot(
     snapshot: DonorSnapshot,
     output: &mut Output,
     throttle_mib_s: u32,
+    on_total: impl Fn(u64),
 ) -> Result<(), CopyError> {
-    let DonorSnapshot { objects, mut locked, transaction, .. } = snapshot;
+    let DonorSnapshot { objects, tables, .. } = snapshot;
+    let mut bytes_left = tables.estimated_bytes();
+    on_total(bytes_left);
     output.send(objects.before_tables).await?;
-    for table in &locked.tables {
-        export_table(&mut locked.connection, table, output).await?;
-    }
-    locked.connection.run("UNLOCK TABLES").await?;
-    // The throttle starts here, because writers were waiting for the locked tables.
-    output.throttle(throttle_mib_s);
-    tokio::select! {
-        result = export_transaction(transaction, output) => result?,
-        result = watch_clients(locked.connection) => result?,
-    }
+    let send = async |connection: &mut Connection, table: &Table| {
+        // Writers wait for the locked tables, so those are not throttled.
+        if table.access != Access::Locked {
+            output.throttle(throttle_mib_s);
+        }
+        export_table(connection, table, output).await?;
+        bytes_left -= table.bytes;
+        on_total(output.written + bytes_left);
+        Ok(())
+    };
+    tables.read(send).await?;
     output.send(objects.after_tables).await
 }
 
-async fn export_transaction(mut reader: Reader, output: &mut Output) -> Result<(), CopyError> {
-    for (index, table) in reader.tables.iter().enumerate() {
-        export_table(&mut reader.connection, table, output).await?;
-        reader.connection.run(format!("ROLLBACK TO SAVEPOINT t{index}")).await?;
-    }
-    Ok(())
-}
-
-/// Returns only with an error.
-pub(super) async fn watch_clients(mut connection: Connection) -> Result<(), CopyError> {
-    WHAT.clone_into(&mut connection.what);
-    loop {
-        sleep(WATCH_INTERVAL).await;
-        if let Some(row) = connection.rows(BLOCKED_CLIENTS).await?.first() {
-            let [session] = strings(row);
-            let cause =
-                format!("session {session} waits for a metadata lock, so the copy was aborted to release it");
-            return Err(CopyError::DonorBusy { what: WHAT.to_owned(), cause });
-        }
-    }
+/// Returns the frames that create a table.
+pub(super) fn creation(table: &Table, sql: Vec<u8>) -> [Frame; 3] {
+    let kind = if table.is_system { Kind::SystemTable } else { Kind::Sql };
+    [
+        Frame::new(Kind::Name, table.name.clone()),
+        Frame::new(Kind::Sql, format!("USE {}", table.schema)),
+        Frame::new(kind, sql),
+    ]
 }
 
 async fn export_table(
@@ -119,13 +108,7 @@ async fn export_table(
 ) -> Result<(), CopyError> {
     connection.what = format!("reading {} for a logical copy", table.name);
     let definition = Definition::read(connection, &table.name).await?;
-    let kind = if table.is_system { Kind::SystemTable } else { Kind::Sql };
-    let frames = [
-        Frame::new(Kind::Name, table.name.clone()),
-        Frame::new(Kind::Sql, format!("USE {}", table.schema)),
-        Frame::new(kind, definition.sql.clone()),
-    ];
-    output.send(frames).await?;
+    output.send(creation(table, definition.sql.clone())).await?;
     Box::pin(export_content(connection, table, &definition, &table.name, output)).await.map(drop)
 }
 
@@ -146,13 +129,23 @@ pub(super) struct Output {
     buffer: Vec<u8>,
     chunk_interval: Duration,
     due: Instant,
+    pub(super) written: u64,
 }
 
 impl Output {
     /// Returns an output, and the receiver of its pieces.
     pub(super) fn open() -> (Output, mpsc::Receiver<Vec<u8>>) {
         let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS_MAX);
-        (Output { sender, buffer: Vec::new(), chunk_interval: Duration::ZERO, due: Instant::now() }, chunks)
+        (
+            Output {
+                sender,
+                buffer: Vec::new(),
+                chunk_interval: Duration::ZERO,
+                due: Instant::now(),
+                written: 0,
+            },
+            chunks,
+        )
     }
 
     /// Ends the stream.
@@ -162,6 +155,9 @@ impl Output {
     }
 
     fn throttle(&mut self, mib_s: u32) {
+        if !self.chunk_interval.is_zero() {
+            return;
+        }
         let at_one_mib_s = Duration::from_micros((CHUNK_BYTES as u64 * 1_000_000) >> 20);
         self.chunk_interval = at_one_mib_s.checked_div(mib_s).unwrap_or_default();
         self.due = Instant::now();
@@ -176,6 +172,7 @@ impl Output {
     }
 
     async fn write(&mut self, mut bytes: &[u8]) -> Result<(), CopyError> {
+        self.written += bytes.len() as u64;
         while !bytes.is_empty() {
             if self.buffer.len() == CHUNK_BYTES {
                 self.flush().await?;

@@ -18,7 +18,7 @@ use super::catalog::{self, Access, Scope, Table};
 use super::connection::{Connection, Server, strings};
 use super::definition::Definition;
 use super::export::{Output, send_snapshot};
-use super::load::{load, stale_view_note};
+use super::load::Loader;
 use super::objects::Objects;
 use super::rows::{RowFormat, TableCheck};
 use super::snapshot::DonorSnapshot;
@@ -26,7 +26,15 @@ use super::worker::Worker;
 use crate::CopyError;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-const TRUST: &str = "GLOBAL log_bin_trust_function_creators";
+
+/// The progress of an import's copy, in bytes of its stream.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ImportProgress {
+    /// The loaded bytes.
+    pub done: u64,
+    /// The real size of the tables that have been read, plus the estimates for the others. `None` before the snapshot.
+    pub total: Option<u64>,
+}
 
 /// The options of an import's copy.
 #[derive(Debug)]
@@ -35,8 +43,8 @@ pub struct ImportCopy {
     pub kept_accounts: BTreeSet<AccountName>,
     /// The limit in MiB a second; 0 means none.
     pub throttle_mib_s: u32,
-    /// Receives the number of loaded bytes.
-    pub progress: watch::Sender<u64>,
+    /// Receives the progress.
+    pub progress: watch::Sender<ImportProgress>,
 }
 
 /// Replaces all databases of `target` with those of `source`, verifies the rows, and sets the position. Returns notes
@@ -71,7 +79,7 @@ pub async fn remove_import(
     Worker::spawn(remove)?.join().await
 }
 
-async fn unlogged(target: &Server) -> Result<Connection, CopyError> {
+pub(super) async fn unlogged(target: &Server) -> Result<Connection, CopyError> {
     let mut connection = target.connect().await?;
     connection.run("SET sql_log_bin = 0, foreign_key_checks = 0, lock_wait_timeout = 300").await?;
     Ok(connection)
@@ -84,64 +92,83 @@ async fn copy(
 ) -> Result<(GtidSet, Vec<String>), CopyError> {
     let mut connection = unlogged(&target).await?;
     clear(&mut connection, &options.kept_accounts).await?;
+    let restore = prepare_target(&source, &mut connection).await?;
+    let copied = Box::pin(transfer(&source, &target, &mut connection, &options)).await;
+    target.connect().await?.all(&restore).await?;
+    copied
+}
+
+/// Makes the target accept what the source has accepted. Returns the statements that restore its global settings.
+pub(super) async fn prepare_target(
+    source: &Server,
+    target: &mut Connection,
+) -> Result<Vec<String>, SqlError> {
     // An older server omits a collation that is its own default.
     if !source.dialect.has_0900_collations() && target.dialect.has_0900_collations() {
-        connection.run("SET default_collation_for_utf8mb4 = utf8mb4_general_ci").await?;
+        target.run("SET default_collation_for_utf8mb4 = utf8mb4_general_ci").await?;
     }
-    connection.run("SET @xenon = 0 /*M!110202 , character_set_collations = '' */").await?;
-    // The source may have accepted functions that are not declared deterministic.
-    let [trust] = strings(&connection.row("SELECT @@global.log_bin_trust_function_creators").await?);
-    connection.run(format!("SET {TRUST} = 1")).await?;
-    let copied = transfer(&source, &mut connection, &options).await;
-    target.connect().await?.run(format!("SET {TRUST} = {trust}")).await?;
-    copied
+    target.run("SET @xenon = 0 /*M!110202 , character_set_collations = '' */").await?;
+    let mut restore = Vec::new();
+    // Functions need not be declared deterministic, and passwords arrive as hashes, which no plugin can validate.
+    for (name, wanted) in [("log_bin_trust_function_creators", "ON"), ("strict_password_validation", "OFF")] {
+        if let Some(row) = target.rows(format!("SHOW GLOBAL VARIABLES LIKE '{name}'")).await?.first() {
+            let [_, value] = strings(row);
+            restore.push(format!("SET GLOBAL {name} = {value}"));
+            target.run(format!("SET GLOBAL {name} = {wanted}")).await?;
+        }
+    }
+    Ok(restore)
 }
 
 async fn transfer(
     source: &Server,
-    target: &mut Connection,
+    target: &Server,
+    connection: &mut Connection,
     options: &ImportCopy,
 ) -> Result<(GtidSet, Vec<String>), CopyError> {
     let mut snapshot = DonorSnapshot::open(source, Scope::Application).await?;
     let position = snapshot.position.clone();
+    let mut notes = std::mem::take(&mut snapshot.objects.notes);
     let mut accounts = std::mem::take(&mut snapshot.objects.accounts);
     accounts.retain(|account| !account.is_in(&options.kept_accounts));
-    for account in &accounts {
-        account.create(target).await?;
-    }
     let (mut output, chunks) = Output::open();
+    let on_total = |bytes| options.progress.send_modify(|progress| progress.total = Some(bytes));
+    let on_chunk = |bytes: usize| options.progress.send_modify(|progress| progress.done += bytes as u64);
     let export = async {
-        send_snapshot(snapshot, &mut output, options.throttle_mib_s).await?;
-        output.finish().await
+        send_snapshot(snapshot, &mut output, options.throttle_mib_s, on_total).await?;
+        output.finish().await?;
+        on_total(output.written);
+        Ok::<_, CopyError>(())
     };
-    let on_chunk = |bytes: usize| options.progress.send_modify(|done| *done += bytes as u64);
-    let ((), stale_views) =
-        tokio::try_join!(Box::pin(export), Box::pin(load(target, chunks, &accounts, on_chunk)))?;
-    require_invalid(source, &stale_views).await?;
-    let mut notes: Vec<String> = stale_views.iter().map(|view| stale_view_note(view)).collect();
-    for account in &accounts {
-        notes.extend(account.grant(target).await?);
+    let load = async {
+        let mut loader = Loader::start(target, connection, &accounts, None).await?;
+        loader.load(chunks, on_chunk).await?;
+        Ok(loader)
+    };
+    let ((), loader) = tokio::try_join!(Box::pin(export), Box::pin(load))?;
+    if !loader.stale_views.is_empty() {
+        let mut source = source.connect().await?;
+        for view in &loader.stale_views {
+            require_invalid(&mut source, view).await?;
+        }
     }
+    notes.extend(loader.notes);
     Ok((position, notes))
 }
 
 /// A placeholder may replace only a view that does not work on the source either.
-async fn require_invalid(source: &Server, views: &[String]) -> Result<(), CopyError> {
-    let mut connection = source.connect().await?;
-    for view in views {
-        match connection.rows(format!("SELECT 1 FROM {view} LIMIT 0")).await {
-            Err(SqlError::Server { .. } | SqlError::AccessDenied { .. }) => {}
-            Err(error) => return Err(error.into()),
-            Ok(_) => {
-                let cause = format!(
-                    "the view {view} works on the source, but cannot be created here; check that the definers of \
-                     what it uses have their privileges on the nodes"
-                );
-                return Err(CopyError::impossible(WHAT, cause));
-            }
+pub(super) async fn require_invalid(source: &mut Connection, view: &str) -> Result<(), CopyError> {
+    match source.rows(format!("SELECT 1 FROM {view} LIMIT 0")).await {
+        Err(SqlError::Server { .. } | SqlError::AccessDenied { .. }) => Ok(()),
+        Err(error) => Err(error.into()),
+        Ok(_) => {
+            let cause = format!(
+                "the view {view} works on the source, but cannot be created here; check that the definers of what it \
+                 uses have their privileges on the nodes"
+            );
+            Err(CopyError::impossible(WHAT, cause))
         }
     }
-    Ok(())
 }
 
 /// Drops what an earlier attempt has left.
@@ -182,24 +209,17 @@ impl Checksums {
     }
 
     async fn read(server: Server) -> Result<Checksums, CopyError> {
-        let DonorSnapshot { position, objects, mut locked, mut transaction } =
+        let DonorSnapshot { position, objects, tables: held } =
             DonorSnapshot::open(&server, Scope::Application).await?;
         let mut tables = Vec::new();
-        for table in &locked.tables {
-            tables.push(checksum(&mut locked.connection, table).await?);
-        }
-        locked.connection.run("UNLOCK TABLES").await?;
-        let read = async {
-            for (index, table) in transaction.tables.iter().enumerate() {
-                tables.push(checksum(&mut transaction.connection, table).await?);
-                transaction.connection.run(format!("ROLLBACK TO SAVEPOINT t{index}")).await?;
+        let add = async |connection: &mut Connection, table: &Table| {
+            // A provider need not log all writes to its own tables.
+            if !table.is_system {
+                tables.push(checksum(connection, table).await?);
             }
-            Ok::<(), CopyError>(())
+            Ok(())
         };
-        tokio::select! {
-            result = read => result?,
-            result = super::export::watch_clients(locked.connection) => result?,
-        }
+        held.read(add).await?;
         Ok(Checksums { position, tables, objects: objects.names })
     }
 
@@ -217,7 +237,8 @@ impl Checksums {
     async fn differences(self, server: Server) -> Result<Vec<String>, CopyError> {
         let mut connection = unlogged(&server).await?;
         let found = catalog::in_scope(&mut connection, Scope::Application).await?;
-        let mut others: BTreeSet<String> = found.into_iter().map(|table| table.name).collect();
+        let mut others: BTreeSet<String> =
+            found.into_iter().filter(|table| !table.is_system).map(|table| table.name).collect();
         let mut differences = Vec::new();
         for (name, check) in &self.tables {
             connection.what = format!("comparing {name}");

@@ -10,6 +10,7 @@ use super::WHAT;
 use super::accounts::Account;
 use super::connection::{Connection, SESSION, Server};
 use super::frame::{Frame, Kind, malformed};
+use super::inserters::Inserters;
 use super::rows::TableCheck;
 use super::worker::Worker;
 use crate::{CopyError, Scratch, ScratchOptions};
@@ -23,7 +24,7 @@ const STALE_VIEW: [u16; 3] = [NO_SUCH_TABLE, 1054, 1356];
 /// The errors of a view on a function or a view whose definer lacks a privilege, or does not exist.
 const DEFINER_DENIED: [u16; 4] = [1142, 1143, 1370, 1449];
 /// The donor's tables are accepted as they are, and in any order.
-const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, lock_wait_timeout = 300 \
+pub(super) const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, lock_wait_timeout = 300 \
      /*M! , check_constraint_checks = 0 */";
 
 /// A logical copy that is being loaded. After a failure, [`Scratch::kill_stale`] ends its server.
@@ -31,7 +32,7 @@ const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, loc
 pub struct Load {
     scratch: Scratch,
     chunks: mpsc::Sender<Vec<u8>>,
-    /// Returns the views that are invalid on the donor.
+    /// Returns the notes.
     worker: Worker<Vec<String>>,
 }
 
@@ -63,14 +64,10 @@ impl Load {
     /// The stream was truncated, a statement has failed, or a table differs from the donor's.
     pub async fn finish(mut self) -> Result<Vec<String>, CopyError> {
         drop(self.chunks);
-        let stale_views = self.worker.join().await?;
+        let notes = self.worker.join().await?;
         self.scratch.stop(STOP_TIMEOUT).await?;
-        Ok(stale_views.iter().map(|view| stale_view_note(view)).collect())
+        Ok(notes)
     }
-}
-
-pub(super) fn stale_view_note(view: &str) -> String {
-    format!("the view {view} refers to a missing table or column; the copy has a placeholder")
 }
 
 async fn load_into_scratch(
@@ -82,41 +79,9 @@ async fn load_into_scratch(
         // Under another collation, the views of `sys` cannot be created (seen on MariaDB 11.8).
         connection.run("CREATE DATABASE IF NOT EXISTS performance_schema COLLATE utf8mb3_general_ci").await?;
     }
-    load(&mut connection, chunks, &[], drop).await
-}
-
-/// Runs a stream and verifies its tables. Returns the views that could not be created.
-///
-/// `accounts` exist on a server that checks privileges, but have none yet.
-pub(super) async fn load(
-    connection: &mut Connection,
-    mut chunks: mpsc::Receiver<Vec<u8>>,
-    accounts: &[Account],
-    on_chunk: impl Fn(usize),
-) -> Result<Vec<String>, CopyError> {
-    connection.run(NO_CHECKS).await?;
-    let mut loader = Loader {
-        connection,
-        accounts,
-        name: String::new(),
-        settings: Vec::new(),
-        views: Vec::new(),
-        checks: Vec::new(),
-        stale_views: Vec::new(),
-    };
-    let mut buffer = Vec::new();
-    while let Some(chunk) = chunks.recv().await {
-        on_chunk(chunk.len());
-        buffer.extend(chunk);
-        while let Some(frame) = Frame::take(&mut buffer)? {
-            let is_last = frame.kind == Kind::End;
-            loader.apply(frame).await?;
-            if is_last {
-                return Ok(loader.stale_views);
-            }
-        }
-    }
-    Err(CopyError::impossible(WHAT, "the stream is truncated; copy again"))
+    let mut loader = Loader::start(&server, &mut connection, &[], None).await?;
+    loader.load(chunks, drop).await?;
+    Ok(loader.notes)
 }
 
 /// A view or a stored program, with the session settings under which it was defined.
@@ -126,7 +91,10 @@ struct Definition {
     sql: Vec<u8>,
 }
 
-struct Loader<'a> {
+pub(super) struct Loader<'a> {
+    inserters: Inserters,
+    /// A rehearsal collects the server's refusals here, and continues.
+    rejected: Option<&'a mut Vec<SqlError>>,
     connection: &'a mut Connection,
     accounts: &'a [Account],
     name: String,
@@ -134,11 +102,82 @@ struct Loader<'a> {
     views: Vec<Definition>,
     /// Tables are verified at the end, when the donor holds no more locks.
     checks: Vec<TableCheck>,
-    stale_views: Vec<String>,
+    /// The views that could not be created.
+    pub(super) stale_views: Vec<String>,
+    /// The known differences from the donor.
+    pub(super) notes: Vec<String>,
 }
 
-impl Loader<'_> {
-    async fn apply(&mut self, Frame { kind, payload }: Frame) -> Result<(), CopyError> {
+impl<'a> Loader<'a> {
+    /// Creates the accounts. They get their privileges when the objects exist.
+    pub(super) async fn start(
+        server: &Server,
+        connection: &'a mut Connection,
+        accounts: &'a [Account],
+        rejected: Option<&'a mut Vec<SqlError>>,
+    ) -> Result<Self, SqlError> {
+        connection.run(NO_CHECKS).await?;
+        let mut loader = Self {
+            inserters: Inserters::new(server),
+            rejected,
+            connection,
+            accounts,
+            name: String::new(),
+            settings: Vec::new(),
+            views: Vec::new(),
+            checks: Vec::new(),
+            stale_views: Vec::new(),
+            notes: Vec::new(),
+        };
+        for account in accounts {
+            let created = account.create(loader.connection).await;
+            loader.judge(created)?;
+        }
+        Ok(loader)
+    }
+
+    /// Runs a stream, and verifies its tables.
+    pub(super) async fn load(
+        &mut self,
+        mut chunks: mpsc::Receiver<Vec<u8>>,
+        on_chunk: impl Fn(usize),
+    ) -> Result<(), CopyError> {
+        let mut buffer = Vec::new();
+        while let Some(chunk) = chunks.recv().await {
+            on_chunk(chunk.len());
+            buffer.extend(chunk);
+            while let Some(frame) = Frame::take(&mut buffer)? {
+                let is_last = frame.kind == Kind::End;
+                self.apply(frame).await?;
+                if is_last {
+                    return Ok(());
+                }
+            }
+        }
+        Err(CopyError::impossible(WHAT, "the stream is truncated; copy again"))
+    }
+
+    pub(super) async fn apply(&mut self, frame: Frame) -> Result<(), CopyError> {
+        match self.run(frame).await {
+            Err(CopyError::Sql(error)) => Ok(self.judge(Err(error))?),
+            result => result,
+        }
+    }
+
+    fn judge(&mut self, result: Result<(), SqlError>) -> Result<(), SqlError> {
+        match (result, &mut self.rejected) {
+            (Err(error), Some(rejected)) if error.leaves_session_usable() => {
+                rejected.push(error);
+                Ok(())
+            }
+            (result, _) => result,
+        }
+    }
+
+    async fn run(&mut self, Frame { kind, payload }: Frame) -> Result<(), CopyError> {
+        if kind != Kind::Sql {
+            self.inserters.finish().await?;
+        }
         match kind {
             Kind::Name => self.name = String::from_utf8(payload).map_err(|_| malformed())?,
             Kind::Settings => self.settings = payload,
@@ -146,7 +185,7 @@ impl Loader<'_> {
                 // The first plain statement ends the list of views.
                 self.create_views().await?;
                 self.connection.what = context(&self.name);
-                self.connection.run(payload).await?;
+                self.inserters.run(self.connection, payload).await?;
             }
             Kind::SystemTable => match self.connection.run(format!("DELETE FROM {}", self.name)).await {
                 Err(error) if error.is_code(NO_SUCH_TABLE) => self.connection.run(payload).await?,
@@ -157,6 +196,8 @@ impl Loader<'_> {
             Kind::Check => self.checks.push(serde_json::from_slice(&payload).map_err(|_| malformed())?),
             Kind::End => {
                 self.create_views().await?;
+                let notes = self.grant().await?;
+                self.notes.extend(notes);
                 for check in &self.checks {
                     check.verify(self.connection).await?;
                 }
@@ -165,14 +206,26 @@ impl Loader<'_> {
         Ok(())
     }
 
+    /// Grants the privileges whose objects exist, and returns notes on the others.
+    async fn grant(&mut self) -> Result<Vec<String>, SqlError> {
+        let mut notes = Vec::new();
+        for account in self.accounts {
+            let granted = account.grant(self.connection).await;
+            self.judge(granted.map(|note| notes.extend(note)))?;
+        }
+        Ok(notes)
+    }
+
     fn definition(&self, sql: Vec<u8>) -> Definition {
         Definition { name: self.name.clone(), settings: self.settings.clone(), sql }
     }
 
     async fn create(&mut self, definition: &Definition) -> Result<(), SqlError> {
         self.connection.what = context(&definition.name);
-        self.connection.run(&definition.settings).await?;
-        let result = self.connection.run(&definition.sql).await;
+        let mut result = self.connection.run(&definition.settings).await;
+        if result.is_ok() {
+            result = self.connection.run(&definition.sql).await;
+        }
         self.connection.run(format!("{SESSION}; {NO_CHECKS}")).await?;
         result
     }
@@ -184,9 +237,7 @@ impl Loader<'_> {
             if self.create_possible_views().await? {
                 continue;
             }
-            for account in self.accounts {
-                account.grant(self.connection).await?;
-            }
+            self.grant().await?;
             if self.create_possible_views().await? {
                 continue;
             }
@@ -206,7 +257,7 @@ impl Loader<'_> {
                 Err(error) if STALE_VIEW.iter().chain(&DEFINER_DENIED).any(|code| error.is_code(*code)) => {
                     self.views.push(view);
                 }
-                result => result?,
+                result => self.judge(result)?,
             }
         }
         Ok(self.views.len() < count)
@@ -221,6 +272,10 @@ impl Loader<'_> {
             view.name
         );
         self.connection.run(sql).await?;
+        self.notes.push(format!(
+            "the view {} refers to a missing table or column; the copy has a placeholder",
+            view.name
+        ));
         self.stale_views.push(view.name);
         Ok(())
     }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use mysql_async::Row;
+use xenon_dialect::Dialect;
 use xenon_mysql::link::named;
 use xenon_mysql::literal::{identifier, quoted};
 use xenon_plan::SqlError;
@@ -48,6 +50,8 @@ pub(super) struct Objects {
     pub(super) accounts: Vec<Account>,
     /// The type and name of each stored program, view and account.
     pub(super) names: BTreeSet<String>,
+    /// A note on each account that is left out.
+    pub(super) notes: Vec<String>,
 }
 
 impl Objects {
@@ -60,36 +64,39 @@ impl Objects {
             Scope::Server if dialect.has_data_dictionary() => &[ROUTINES, TRIGGERS, EVENTS, VIEWS],
             Scope::Server => &[TRIGGERS, VIEWS],
         };
-        for list in lists {
-            for row in connection.rows(list).await? {
-                objects.add_object(connection, strings(&row), scope).await?;
-            }
+        let mut listed: Vec<[String; 5]> =
+            connection.all(lists).await?.iter().flatten().map(strings).collect();
+        listed.retain(|[_, schema, _, definer, _]| {
+            let is_built_in = schema == "sys" && definer == "mysql.sys@localhost" && dialect.has_initialize();
+            !is_built_in && scope.has_schema(schema)
+        });
+        let show = |[kind, schema, name, ..]: &[String; 5]| {
+            format!("SHOW CREATE {kind} {}.{}", identifier(schema), identifier(name))
+        };
+        let shown = connection.all(&listed.iter().map(show).collect::<Vec<_>>()).await?;
+        for (object, rows) in listed.into_iter().zip(shown) {
+            objects.add_object(object, only_row(rows)?, dialect, scope)?;
         }
         objects.add_schemas(connection, scope).await?;
         objects.add_tablespaces(connection).await?;
         if scope == Scope::Application {
-            objects.accounts = accounts::read(connection).await?;
+            objects.accounts = accounts::read(connection, &mut objects.notes).await?;
             objects.names.extend(objects.accounts.iter().map(Account::describe));
         }
         Ok(objects)
     }
 
-    async fn add_object(
+    fn add_object(
         &mut self,
-        connection: &mut Connection,
         listed: [String; 5],
+        row: Row,
+        dialect: Dialect,
         scope: Scope,
     ) -> Result<(), SqlError> {
-        let [kind, schema, name, definer, more_settings] = listed;
-        let is_built_in =
-            schema == "sys" && definer == "mysql.sys@localhost" && connection.dialect.has_initialize();
-        if is_built_in || !scope.has_schema(&schema) {
-            return Ok(());
-        }
+        let [kind, schema, name, _, more_settings] = listed;
         let schema = identifier(&schema);
         let name = format!("{schema}.{}", identifier(&name));
         self.names.insert(format!("the {} {name}", kind.to_lowercase()));
-        let row = connection.row(format!("SHOW CREATE {kind} {name}")).await?;
         let is_imported_event = kind == "EVENT" && scope == Scope::Application;
         let (kind, column) = match kind.as_str() {
             "VIEW" => (Kind::View, 1),
@@ -97,7 +104,7 @@ impl Objects {
             _ => (Kind::Program, 2),
         };
         let definition = bytes(&row, column).ok_or_else(|| {
-            SqlError::unsupported(WHAT, format!("mysql.admin may not read the definition of {name}"))
+            SqlError::unsupported(WHAT, format!("the account may not read the definition of {name}"))
         })?;
         let definition = if is_imported_event { as_on_replica(definition) } else { definition.to_vec() };
         let mut settings = format!("USE {schema}{more_settings}");
@@ -106,10 +113,7 @@ impl Objects {
         }
         for variable in ["time_zone", "sql_mode", "collation_connection", "character_set_client"] {
             if let Some(mut value) = named(&row, &[variable]) {
-                if variable == "sql_mode"
-                    && scope == Scope::Application
-                    && connection.dialect.has_retired_sql_modes()
-                {
+                if variable == "sql_mode" && scope == Scope::Application && dialect.has_retired_sql_modes() {
                     value = value
                         .split(',')
                         .filter(|it| !REMOVED_MODES.contains(it))
@@ -132,15 +136,17 @@ impl Objects {
             "SELECT SCHEMA_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA \
              WHERE SCHEMA_NAME NOT IN {VIRTUAL_SCHEMAS}"
         );
-        for row in connection.rows(sql).await? {
-            let [name, collation] = strings(&row);
-            // MySQL creates its system schema itself, and rejects changes to it.
-            if !scope.has_schema(&name) || name == "mysql" && connection.dialect.has_initialize() {
-                continue;
-            }
+        let mut listed: Vec<[String; 2]> = connection.rows(sql).await?.iter().map(strings).collect();
+        // MySQL creates its system schema itself, and rejects changes to it.
+        listed.retain(|[name, _]| {
+            scope.has_schema(name) && !(name == "mysql" && connection.dialect.has_initialize())
+        });
+        let show =
+            |[name, _]: &[String; 2]| format!("SHOW CREATE DATABASE IF NOT EXISTS {}", identifier(name));
+        let shown = connection.all(&listed.iter().map(show).collect::<Vec<_>>()).await?;
+        for ([name, collation], rows) in listed.into_iter().zip(shown) {
             let schema = identifier(&name);
-            let [_, definition] =
-                strings(&connection.row(format!("SHOW CREATE DATABASE IF NOT EXISTS {schema}")).await?);
+            let [_, definition] = strings(&only_row(rows)?);
             // Creating a stored program may have changed the collation.
             let mut restore = format!("ALTER DATABASE {schema} COLLATE {}", quoted(&collation));
             if definition.ends_with("/* READ ONLY = 1 */") {
@@ -168,6 +174,10 @@ impl Objects {
         }
         Ok(())
     }
+}
+
+fn only_row(mut rows: Vec<Row>) -> Result<Row, SqlError> {
+    rows.pop().ok_or_else(|| SqlError::decode(WHAT, "a definition is missing"))
 }
 
 /// Lists the name, ID, block size and encryption of the general tablespaces.

@@ -34,9 +34,11 @@ impl<T: Send + 'static> Worker<T> {
         Ok(Self(Some(receiver)))
     }
 
-    /// Waits for the result. Later calls fail.
+    /// Waits for the result. Calls after its arrival fail.
     pub(super) async fn join(&mut self) -> Result<T, CopyError> {
-        self.0.take().ok_or_else(cancelled)?.await.map_err(|_| cancelled())?
+        let result = self.0.as_mut().ok_or_else(cancelled)?.await;
+        self.0 = None;
+        result.map_err(|_| cancelled())?
     }
 }
 

@@ -47,17 +47,42 @@ impl Scratch {
         data: &Path,
         deadline: Duration,
     ) -> Result<Self, CopyError> {
-        create_data_dir(options, data).await?;
         let defaults = read_defaults(&options.mysqld).await?;
         // The node's own server would generate the keys without syncing them, and a torn key prevents later starts.
         let keys = KEY_OPTIONS.map(|name| format!("--loose-{name}={}", defaults.value(name).unwrap_or("ON")));
         let arguments: Vec<_> = keys.iter().map(String::as_str).chain(NO_DURABILITY_OPTIONS).collect();
-        if program_dialect(&options.mysqld.mysqld).await?.has_initialize() {
-            Self::initialize(options, data, &arguments, deadline).await?;
-        } else {
-            super::system_tables::create(options, &defaults, data, &arguments, deadline).await?;
-        }
+        Self::install(options, data, &arguments, deadline).await?;
         Self::start(options, data.to_owned(), &arguments, deadline).await
+    }
+
+    /// Like [`Scratch::start_new`], for data that is never used. The server also gets the arguments `more`.
+    pub(crate) async fn start_disposable(
+        options: &ScratchOptions,
+        data: &Path,
+        more: &[String],
+        deadline: Duration,
+    ) -> Result<Self, CopyError> {
+        let mut arguments = NO_DURABILITY_OPTIONS.to_vec();
+        arguments.push("--loose-innodb-log-file-size=16M");
+        Self::install(options, data, &arguments, deadline).await?;
+        arguments.extend(["--max-allowed-packet=1G", "--loose-mysql-native-password=ON"]);
+        arguments.extend(more.iter().map(String::as_str));
+        Self::start(options, data.to_owned(), &arguments, deadline).await
+    }
+
+    /// Creates `data` with system tables.
+    async fn install(
+        options: &ScratchOptions,
+        data: &Path,
+        arguments: &[&str],
+        deadline: Duration,
+    ) -> Result<(), CopyError> {
+        create_data_dir(options, data).await?;
+        if program_dialect(&options.mysqld.mysqld).await?.has_initialize() {
+            return Self::initialize(options, data, arguments, deadline).await;
+        }
+        let defaults = read_defaults(&options.mysqld).await?;
+        super::system_tables::create(options, &defaults, data, arguments, deadline).await
     }
 }
 

@@ -3,8 +3,10 @@
 //! The source and the cluster never both accept writes, and whichever opens has everything that the other acknowledged (I14).
 
 mod assessment;
+mod provider;
 
 pub use assessment::{Assessment, ImportAccount, ImportFacts, Obstacle, assess};
+pub use provider::is_provider_account;
 
 use crate::brief;
 use crate::observation::SourceAddress;

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use xenon_testkit::Sql;
 use xenon_tests::HEALS;
 
+const LOCK_WAIT_TIMEOUT: u16 = 1205;
+
 pub(super) async fn create(mut sql: Sql) -> Result<()> {
     for statement in include_str!("schema.sql").split_terminator(";\n") {
         sql.run(statement, HEALS).await?;
@@ -24,7 +26,14 @@ pub(super) async fn write_round(sql: &mut Sql, n: u32) -> Result<()> {
         sql.run(statement, HEALS).await?;
     }
     if n.is_multiple_of(10) {
-        sql.run("RENAME TABLE app.one TO app.swap, app.two TO app.one, app.swap TO app.two", HEALS).await?;
+        // Like an online schema change, the rename gives up before the copy has to.
+        sql.run("SET lock_wait_timeout = 1 /*M! - 1 */", HEALS).await?;
+        let rename = "RENAME TABLE app.one TO app.swap, app.two TO app.one, app.swap TO app.two";
+        match sql.ask::<Row>(rename, HEALS).await {
+            Err(mysql_async::Error::Server(error)) if error.code == LOCK_WAIT_TIMEOUT => {}
+            result => _ = result?,
+        }
+        sql.run("SET lock_wait_timeout = DEFAULT", HEALS).await?;
     }
     Ok(())
 }

@@ -37,13 +37,8 @@ fn state_of(answer: &Answer) -> String {
     };
     let leads = answer.status().is_some_and(|status| status.leads());
     match (import.phase, import.lag_s) {
-        (ImportPhase::Copying, _) => {
-            format!(
-                "copying, {} of about {} MiB",
-                import.bytes_done >> 20,
-                import.bytes_total.max(import.bytes_done) >> 20
-            )
-        }
+        _ if import.is_stopped => "stopped".to_owned(),
+        (ImportPhase::Copying, _) => copying(import.bytes_done >> 20, import.bytes_total >> 20),
         (ImportPhase::Following, Some(lag_s)) => format!("following, {lag_s} s behind"),
         (ImportPhase::Following, None) => "copied, and not replicating yet".to_owned(),
         (ImportPhase::CutOver, _) if leads && import.is_source_current => {
@@ -56,6 +51,13 @@ fn state_of(answer: &Answer) -> String {
         (ImportPhase::CutOver, _) => "is a member".to_owned(),
         (phase, _) => phase.word().to_owned(),
     }
+}
+
+fn copying(done_mib: u64, total_mib: u64) -> String {
+    if done_mib > total_mib {
+        return format!("copying, {done_mib} MiB, which is more than the source's statistics predicted");
+    }
+    format!("copying, {done_mib} of about {total_mib} MiB")
 }
 
 fn details(import: &ImportStatus) -> Vec<String> {
@@ -90,6 +92,10 @@ async fn wait(session: &Session, is_done: impl Fn(&ImportStatus) -> bool) -> Out
     };
     match wait_for_nodes(async || survey(session).await, is_done, report).await? {
         Progress::Done(survey) => Ok(survey),
+        Progress::Stuck(survey) if survey.is_stopped() => {
+            Err(Failure::new(format!("the import has stopped:\n{}", text(session, &survey)))
+                .hint("the agents do not try again by themselves"))
+        }
         Progress::Stuck(survey) => {
             Err(Failure::new(format!("the import makes no progress:\n{}", text(session, &survey)))
                 .hint("the agents keep trying; see xenoncli import status"))
