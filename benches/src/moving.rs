@@ -132,6 +132,7 @@ fn adoption(options: &Options) -> Result<Duration> {
     on_hosts(options.clone(), async |cluster| {
         let mut servers = Unmanaged::begin(cluster).await?;
         servers.complete_option_files()?;
+        servers.close_write_paths().await?;
         let pause = servers.adopt().await?;
         servers.workload.check(&servers.cluster, RECOVERS).await?;
         Ok(pause)

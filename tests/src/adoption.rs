@@ -83,6 +83,15 @@ impl Unmanaged {
         Ok(())
     }
 
+    /// Keeps the application's privileged procedure from writing on a MariaDB replica.
+    ///
+    /// # Errors
+    /// The statement fails.
+    pub async fn close_write_paths(&self) -> Result<()> {
+        let alter = "ALTER PROCEDURE bank.privileged_transfer SQL SECURITY INVOKER";
+        self.cluster.admin(0).await?.run(alter, STATEMENT_TIMEOUT).await
+    }
+
     /// Runs `xenoncli adopt NODES` with one more word.
     ///
     /// # Errors
@@ -111,6 +120,9 @@ async fn replicate_by_position(cluster: &LocalCluster) -> Result<()> {
     let Account { user, password } = cluster.accounts().admin;
     let (show, change, source, last) = match cluster.base().flavor {
         Flavor::MariaDb => ("SHOW MASTER STATUS", "CHANGE MASTER TO", "MASTER", "MASTER_USE_GTID = no"),
+        Flavor::MySql if cluster.base().version.starts_with("5.7") => {
+            ("SHOW MASTER STATUS", "CHANGE MASTER TO", "MASTER", "MASTER_AUTO_POSITION = 0")
+        }
         Flavor::MySql => {
             ("SHOW BINARY LOG STATUS", "CHANGE REPLICATION SOURCE TO", "SOURCE", "GET_SOURCE_PUBLIC_KEY = 1")
         }

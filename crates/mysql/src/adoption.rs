@@ -5,10 +5,13 @@ use std::time::Duration;
 use xenon_dialect::Dialect;
 use xenon_plan::SqlError;
 use xenon_plan::adoption::{LogPosition, ServerChange};
+use xenon_plan::readers::{LogSession, Reader};
 
+use crate::control::password_matches;
 use crate::link::{named, text, until};
 use crate::literal::quoted;
-use crate::{Control, MysqlClient};
+use crate::mariadb::log_readers::split_client;
+use crate::{Control, MysqlClient, Secret};
 
 impl MysqlClient {
     /// Returns the applier's position in its source's binary log, and the number of running transactions without a GTID.
@@ -27,6 +30,42 @@ impl MysqlClient {
         };
         let anonymous = sets.get(1).and_then(|rows| text(rows.first()?, 1)?.parse().ok());
         Ok((applied, anonymous.unwrap_or(0)))
+    }
+
+    /// Lists the sessions that read the binary log. MySQL identifies their servers only with the performance schema.
+    pub async fn log_sessions(&self, deadline: Duration) -> Result<Vec<LogSession>, SqlError> {
+        let identified = self.server_activity(deadline).await?.log_sessions;
+        if !identified.is_empty() {
+            return Ok(identified);
+        }
+        let sql = "SELECT USER, HOST FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
+        let session_of = |row| {
+            let (host, _) = split_client(&text(row, 1)?);
+            Some(LogSession { reader: Reader { user: text(row, 0)?, host }, server_uuid: None })
+        };
+        let rows = self.query("listing the readers of the binary log", sql, deadline).await?;
+        Ok(rows.iter().filter_map(session_of).collect())
+    }
+
+    /// Returns the host parts of the accounts of `user` that are not known to have this password.
+    pub async fn hosts_with_other_password(
+        &self,
+        user: &str,
+        password: &Secret,
+        deadline: Duration,
+    ) -> Result<Vec<String>, SqlError> {
+        let sql = format!(
+            "SELECT Host, plugin, authentication_string FROM mysql.user WHERE User = {}",
+            quoted(user)
+        );
+        let mut hosts = Vec::new();
+        for row in self.query("reading an account", &sql, deadline).await? {
+            let [host, plugin, hash] = [0, 1, 2].map(|column| text(&row, column).unwrap_or_default());
+            if password_matches(&plugin, &hash, password.reveal()) != Some(true) {
+                hosts.push(host);
+            }
+        }
+        Ok(hosts)
     }
 }
 

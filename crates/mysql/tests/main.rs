@@ -9,4 +9,5 @@ mod server_observe;
 mod server_own_transactions;
 mod server_purge;
 mod server_replication;
+mod server_write_paths;
 mod support;

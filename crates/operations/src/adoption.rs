@@ -30,11 +30,12 @@ pub struct Survey {
     pub plan: Result<Adoption, Vec<Obstacle>>,
 }
 
-/// Examines the local node, the members of its cluster and the `named` nodes. Changes nothing.
+/// Examines the local node, the members of its cluster and the `named` nodes. Changes nothing. `accepted` names the
+/// risks that the operator takes.
 ///
 /// # Errors
 /// A node does not answer, or only some nodes belong to a cluster.
-pub async fn survey(agents: &impl Agents, mut named: Vec<NodeId>) -> Outcome<Survey> {
+pub async fn survey(agents: &impl Agents, mut named: Vec<NodeId>, accepted: &[String]) -> Outcome<Survey> {
     admit(agents, Operation::Adoption).await?;
     let own = status(agents, agents.local()).await?;
     named.extend(own.members.iter().map(|member| member.id.clone()).chain([own.id.clone()]));
@@ -50,7 +51,7 @@ pub async fn survey(agents: &impl Agents, mut named: Vec<NodeId>) -> Outcome<Sur
     for node in &nodes {
         servers.push(facts(agents, node).await?);
     }
-    Ok(Survey { plan: adoption::plan(&servers, leader.as_deref()), statuses })
+    Ok(Survey { plan: adoption::plan(&servers, leader.as_deref(), accepted), statuses })
 }
 
 /// Takes the steps, and returns the primary. `limit` applies to each restart and each wait.
@@ -186,6 +187,10 @@ impl<A: Agents> Run<'_, A> {
         self.wait_for_members().await?;
         let own = status(self.agents, self.primary).await?;
         if own.leads() {
+            // M2: the restarts since the survey may have taken hours.
+            if let Some(obstacle) = facts(self.agents, self.primary).await?.switchover_obstacles().next() {
+                return Err(Failure::new(obstacle.what).hint(obstacle.remedy));
+            }
             switch_over(self.agents, self.primary, own.view_id, None, self.limit).await?;
         }
         self.wait_for_members().await.map(drop)

@@ -2,7 +2,10 @@
 //!
 //! The plan follows from the servers' state alone, so an interrupted adoption continues when it is planned again.
 
-use crate::import::Obstacle;
+mod outside_readers;
+
+use crate::import::{Obstacle, Risk, unaccepted};
+use crate::readers::LogSession;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use xenon_gtid::{GtidSet, Uuid};
@@ -42,6 +45,25 @@ pub struct ServerFacts {
     pub renames_relay_logs: bool,
     /// The agent starts its server.
     pub can_restart: bool,
+    /// M2: the ways in which the server could still commit as a replica.
+    #[serde(default)]
+    pub write_paths: Vec<Obstacle>,
+    /// The sessions that read the binary log, including those of the other servers.
+    #[serde(default)]
+    pub log_sessions: Vec<LogSession>,
+    /// The accounts whose password the agent would replace with that of its replication account.
+    #[serde(default)]
+    pub collision: Option<Risk>,
+}
+
+impl ServerFacts {
+    /// M2: returns the reasons against a switchover from this server.
+    pub fn switchover_obstacles(&self) -> impl Iterator<Item = Obstacle> {
+        self.write_paths.iter().map(|path| {
+            let what = format!("{} could still commit after the switchover: {}", self.node, path.what);
+            obstacle(what, format!("on the primary: {}", path.remedy))
+        })
+    }
 }
 
 /// A position in a binary log.
@@ -149,11 +171,16 @@ impl Adoption {
     }
 }
 
-/// Plans the rest of an adoption. `leader` is the leader, once the cluster is formed.
+/// Plans the rest of an adoption. `leader` is the leader, once the cluster is formed. `accepted` names
+/// the risks that the operator takes.
 ///
 /// # Errors
 /// Everything that an operator must change first.
-pub fn plan(servers: &[ServerFacts], leader: Option<&str>) -> Result<Adoption, Vec<Obstacle>> {
+pub fn plan(
+    servers: &[ServerFacts],
+    leader: Option<&str>,
+    accepted: &[String],
+) -> Result<Adoption, Vec<Obstacle>> {
     let primary = match leader {
         Some(leader) => servers.iter().find(|server| server.node == leader),
         None => only_primary(servers),
@@ -176,10 +203,23 @@ pub fn plan(servers: &[ServerFacts], leader: Option<&str>) -> Result<Adoption, V
         obstacles
             .push(obstacle(what, "restart it yourself, or import it into new nodes: xenoncli import --help"));
     }
+    let steps = steps_for(primary, &replicas, leader);
+    if steps.contains(&Step::SwitchOver) {
+        obstacles.extend(primary.switchover_obstacles());
+    }
+    let mut risks = outside_readers::risks(servers, primary, &steps);
+    if leader.is_none() {
+        risks.extend(servers.iter().find_map(|server| server.collision.clone()));
+    }
+    obstacles.extend(unaccepted(&risks, accepted));
     if !obstacles.is_empty() {
         return Err(obstacles);
     }
-    let mut steps = if leader.is_none() { before_forming(primary, &replicas) } else { Vec::new() };
+    Ok(Adoption { primary: primary.node.clone(), steps })
+}
+
+fn steps_for(primary: &ServerFacts, replicas: &[&ServerFacts], leader: Option<&str>) -> Vec<Step> {
+    let mut steps = if leader.is_none() { before_forming(primary, replicas) } else { Vec::new() };
     for replica in replicas.iter().filter(|replica| !replica.at_restart.is_empty()) {
         steps.push(Step::Restart(replica.node.clone()));
         if leader.is_none() {
@@ -196,7 +236,7 @@ pub fn plan(servers: &[ServerFacts], leader: Option<&str>) -> Result<Adoption, V
     if !primary.at_restart.is_empty() {
         steps.extend([Step::SwitchOver, Step::Restart(primary.node.clone())]);
     }
-    Ok(Adoption { primary: primary.node.clone(), steps })
+    steps
 }
 
 fn obstacle(what: impl Into<String>, remedy: impl Into<String>) -> Obstacle {
@@ -316,7 +356,7 @@ mod tests {
     }
 
     fn steps(servers: &[ServerFacts], leader: Option<&str>) -> Vec<String> {
-        let adoption = plan(servers, leader).expect("a plan");
+        let adoption = plan(servers, leader, &[]).expect("a plan");
         let short = |step: &Step| match step {
             Step::Change(..) | Step::Restart(_) => adoption.describe(step),
             other => format!("{other:?}"),
@@ -368,6 +408,52 @@ mod tests {
     }
 
     #[test]
+    fn a_write_path_prevents_only_a_switchover() {
+        let mut servers = pair("ON");
+        servers[0].write_paths = vec![obstacle("'app'@'%' can write", "revoke")];
+        assert_eq!(steps(&servers, None), ["CatchUp", "Form"]);
+        servers[0].at_restart = vec!["log_slave_updates".to_owned()];
+        for leader in [None, Some("a")] {
+            let obstacles = plan(&servers, leader, &[]).expect_err("a refusal");
+            assert!(matches!(&obstacles[..], [only] if only.what.contains("'app'@'%'")), "{obstacles:?}");
+        }
+    }
+
+    fn session(host: &str, server_uuid: Option<Uuid>) -> LogSession {
+        let reader = crate::readers::Reader { user: "repl".to_owned(), host: host.to_owned() };
+        LogSession { reader, server_uuid }
+    }
+
+    #[test]
+    fn a_reader_that_a_step_would_break_must_be_accepted() {
+        type Change = fn(&mut ServerFacts);
+        let cases: [(Change, &str); 3] = [
+            (|primary| primary.gtid_mode = Some("OFF".to_owned()), "gtid_mode"),
+            (|primary| primary.online = vec![("binlog_format".to_owned(), "ROW".to_owned())], "rows"),
+            (|primary| primary.at_restart = vec!["log_slave_updates".to_owned()], "would miss"),
+        ];
+        for (change, wanted) in cases {
+            let mut servers = pair("ON");
+            servers[0].log_sessions = vec![session("b", Some(servers[1].server_uuid)), session("far", None)];
+            assert_eq!(steps(&servers, None), ["CatchUp", "Form"]);
+            change(&mut servers[0]);
+            let obstacles = plan(&servers, None, &[]).expect_err(wanted);
+            let is_named = |it: &Obstacle| it.what.starts_with("repl@far") && it.what.contains(wanted);
+            assert!(matches!(&obstacles[..], [only] if is_named(only)), "{obstacles:?}");
+            assert!(plan(&servers, None, &["repl@far".to_owned()]).is_ok());
+        }
+    }
+
+    #[test]
+    fn readers_without_identities_are_counted() {
+        let mut servers = pair("OFF");
+        servers[0].log_sessions = vec![session("b", None)];
+        assert!(plan(&servers, None, &[]).is_ok());
+        servers[0].log_sessions.push(session("far", None));
+        assert_eq!(plan(&servers, None, &[]).expect_err("a refusal").len(), 2);
+    }
+
+    #[test]
     fn an_unclear_topology_or_option_file_is_refused() {
         type Change = fn(&mut [ServerFacts; 2]);
         let cases: [(Change, &str); 5] = [
@@ -380,7 +466,7 @@ mod tests {
         for (change, wanted) in cases {
             let mut servers = pair("ON");
             change(&mut servers);
-            let obstacles = plan(&servers, None).expect_err(wanted);
+            let obstacles = plan(&servers, None, &[]).expect_err(wanted);
             assert!(matches!(&obstacles[..], [only] if only.what.contains(wanted)), "{obstacles:?}");
         }
     }

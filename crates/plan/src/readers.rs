@@ -31,7 +31,7 @@ impl fmt::Display for Reader {
 }
 
 /// A binlog dump session.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogSession {
     /// The reader that the session belongs to.
     pub reader: Reader,

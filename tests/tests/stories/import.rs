@@ -3,13 +3,13 @@
 use anyhow::{Context, Result, ensure};
 use std::time::SystemTime;
 use xenon_api::{Code, ImportPhase, ImportStatus};
-use xenon_testkit::{Account, Flavor, Installation, Options, Sql, random_text};
+use xenon_testkit::{Account, Executables, Flavor, Installation, Options, Sql, random_text};
 use xenon_tests::import::{GALERA_ON, Import, login_file};
 use xenon_tests::sites::RECOVERS;
 use xenon_tests::workload::Job;
 use xenon_tests::{
-    HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, options_of, options_of_release, spawn_xenoncli,
-    wait_for_success, xenoncli,
+    HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, earlier_release, options_of, options_of_release,
+    spawn_xenoncli, wait_for_success, xenoncli,
 };
 
 fn importing(
@@ -201,6 +201,47 @@ fn nightly_mariadb_verifies_repeatedly() -> Result<()> {
     })
 }
 
+/// The previous release begins an import, and this one ends it with `last_step`.
+fn continue_from_the_previous_release(has_cut_over: bool, last_step: &str) -> Result<()> {
+    let new = Executables::find()?;
+    let nodes = Options { bins: earlier_release("previous")?, ..options_of(Flavor::MariaDb, 3)? };
+    importing(&nodes.base.clone(), &[], nodes, async |mut import| {
+        import.workload.set_migrations(false);
+        import.run_from_source("start", &[])?;
+        if has_cut_over {
+            import.cut_over().await?;
+        }
+        for node in 0..3 {
+            import.cluster.stop_agent(node, HEALS)?;
+            import.cluster.start_agent_of(&new.xenon, node)?;
+            import.wait_for(node, "continues the import", |it| it.problem.is_none()).await?;
+        }
+        if !has_cut_over {
+            import.wait_until_following().await?;
+            import.cut_over().await?;
+        }
+        let leader = import.cluster.wait_until_settled(RECOVERS).await?;
+        import.wait_for(leader, "keeps the source current", |it| it.is_source_current).await?;
+        xenoncli(&import.cluster, leader, &["import", last_step, "--yes"])?;
+        import.wait_for_writes().await?;
+        match last_step {
+            "revert" => import.check_source().await?,
+            _ => import.check_nodes().await?,
+        };
+        import.cluster.end()
+    })
+}
+
+#[test]
+fn nightly_finishes_an_import_of_the_previous_release() -> Result<()> {
+    continue_from_the_previous_release(false, "finish")
+}
+
+#[test]
+fn nightly_reverts_a_cutover_of_the_previous_release() -> Result<()> {
+    continue_from_the_previous_release(true, "revert")
+}
+
 #[test]
 fn nightly_galera_is_imported() -> Result<()> {
     xenon_skip::require("galera");
@@ -264,6 +305,12 @@ fn nightly_mysql_without_super() -> Result<()> {
 
         // The operator stops the application, which ends its XA transactions, and closes the source.
         import.check_source().await?;
+        let event = "CREATE EVENT app.tick ON SCHEDULE AT NOW() + INTERVAL 1 DAY DO DELETE FROM bank.audit";
+        source.run(event, STATEMENT_TIMEOUT).await?;
+        source.run("SET GLOBAL read_only = ON", STATEMENT_TIMEOUT).await?;
+        let refusal =
+            import.cut_over().await.err().context("root's event can run on both sides")?.to_string();
+        ensure!(refusal.contains("app.tick") && refusal.contains("set super_read_only"), "{refusal}");
         source.run("SET GLOBAL super_read_only = ON", STATEMENT_TIMEOUT).await?;
         import.workload.resume();
         println!("cutover: {:.2?}", import.cut_over().await?);
@@ -339,6 +386,32 @@ async fn check_nested_views(import: &Import) -> Result<()> {
     xenoncli(&import.cluster, 0, &["import", "verify"]).map(drop)
 }
 
+/// M2: an application has all privileges, which on MariaDB include writing in spite of `read_only`.
+async fn refuse_a_privileged_application(import: &Import) -> Result<()> {
+    let run = async |sql| import.source_admin().await?.run(sql, STATEMENT_TIMEOUT).await;
+    run("GRANT ALL ON *.* TO legacy IDENTIFIED BY 'legacy'").await?;
+    for flag in ["--dry-run", "--yes"] {
+        let refusal = xenoncli(&import.cluster, 0, &["import", "cutover", flag]).err();
+        let refusal = refusal.context("the source can still commit")?;
+        ensure!(refusal.to_string().contains("'legacy'@'%' can write"), "{refusal}");
+    }
+    ensure!(!import.source().writable().await.is_empty(), "a refused cutover has closed the source");
+    run("DROP USER legacy").await
+}
+
+/// M5: the source has only `read_only`, as after a restart.
+async fn close_a_half_open_source(import: &Import) -> Result<()> {
+    let (open, is_closed) = match import.cluster.base().flavor {
+        Flavor::MariaDb => ("SET GLOBAL event_scheduler = ON", "@@event_scheduler = 'OFF'"),
+        Flavor::MySql => ("SET GLOBAL super_read_only = OFF", "@@super_read_only"),
+    };
+    let opened = async || import.source_admin().await?.run(open, STATEMENT_TIMEOUT).await;
+    wait_for_success(&import.cluster, HEALS, "the source is half open", opened).await?;
+    let query = format!("SELECT 1 FROM DUAL WHERE {is_closed}");
+    let closed = async || import.source_admin().await?.row::<u8>(&query, STATEMENT_TIMEOUT).await;
+    wait_for_success(&import.cluster, HEALS, "the leader closes the source", closed).await.map(drop)
+}
+
 fn stray_write(nodes: Options) -> Result<()> {
     importing(&nodes.base.clone(), &[], nodes, async |import| {
         hold_up_a_schema_change(&import).await?;
@@ -347,10 +420,14 @@ fn stray_write(nodes: Options) -> Result<()> {
         create_nested_views(&import).await?;
         println!("{}", import.run_from_source("start", &[])?);
         check_nested_views(&import).await?;
+        if import.cluster.base().flavor == Flavor::MariaDb {
+            refuse_a_privileged_application(&import).await?;
+        }
         println!("longest write pause of the cutover: {:.2?}", import.cut_over().await?);
         let leader = import.cluster.wait_until_settled(RECOVERS).await?;
         import.wait_for(leader, "keeps the source current", |it| it.is_source_current).await?;
 
+        close_a_half_open_source(&import).await?;
         let stray = async || {
             let mut source = import.source_admin().await?;
             source.run("SET GLOBAL read_only = OFF", STATEMENT_TIMEOUT).await?;
@@ -401,6 +478,7 @@ fn nightly_mariadb_imports_from_the_configuration_and_moves_the_events() -> Resu
             .await?;
         let event = "CREATE EVENT app.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO app.ticks (server) VALUES (@@server_id)";
         source.run(event, STATEMENT_TIMEOUT).await?;
+        drop(source);
         import.cut_over().await?;
 
         let leader = import.cluster.wait_until_settled(RECOVERS).await?;

@@ -8,6 +8,8 @@ use xenon_api::{AdoptRequest, Reply, Response};
 use xenon_mysqld::Defaults;
 use xenon_options::{SETTINGS, Setting, Template};
 use xenon_plan::adoption::{Channel, LogPosition, ServerFacts};
+use xenon_plan::import::Risk;
+use xenon_plan::import::write_paths::Closing;
 use xenon_plan::observation::{ReceiverState, Replication};
 
 /// Stopping replication waits for the running transaction.
@@ -46,6 +48,10 @@ async fn facts(context: &Context) -> Result<ServerFacts> {
     let (applied, anonymous_transactions) = client.adoption_progress(QUERY_TIMEOUT).await?;
     let server = client.observe(QUERY_TIMEOUT).await?;
     let options = context.mysqld_options(None);
+    let paths = client.writers(QUERY_TIMEOUT).await?.paths_after(Closing::Switchover);
+    let user = &context.replication_user;
+    let hosts =
+        client.hosts_with_other_password(user, &context.replication_password(), QUERY_TIMEOUT).await?;
     let mut facts = ServerFacts {
         node: context.me.to_string(),
         server_uuid: server.server_uuid,
@@ -57,6 +63,9 @@ async fn facts(context: &Context) -> Result<ServerFacts> {
         executed: server.executed,
         option_file: options.defaults_file.display().to_string(),
         can_restart: !context.config.mysql.monitor_disabled,
+        write_paths: paths.lasting.into_iter().chain(paths.passing).collect(),
+        log_sessions: client.log_sessions(QUERY_TIMEOUT).await?,
+        collision: Risk::of_collision("replication.user", user, &hosts),
         ..ServerFacts::default()
     };
     let template = Template::of(&settings.dialect());

@@ -11,6 +11,7 @@ use xenon_api::{
 };
 use xenon_election::NodeId;
 use xenon_node::Host;
+use xenon_plan::import::write_paths::Closing;
 use xenon_plan::import::{ImportFacts, Obstacle, assess};
 
 /// Listing the tables of a large server takes long.
@@ -184,6 +185,11 @@ pub(super) async fn this_node(
                 format!("enlarge the disk of {}", space.data.display()),
             );
         }
+    }
+    if old.missing_privileges().is_empty() {
+        let paths = source.writers().await?.paths_after(Closing::of_source(found.is_controllable));
+        let note = |it: Obstacle| format!("{}. For the cutover, on the source: {}", it.what, it.remedy);
+        found.notes.extend(paths.lasting.into_iter().map(note));
     }
     if !source.tls.is_on() {
         found.notes.push("the connections to the source are not encrypted".to_owned());

@@ -11,7 +11,8 @@ use xenon_api::{EventKind, ImportRequest, Refusal, Response};
 use xenon_election::Request as Ask;
 use xenon_gtid::GtidSet;
 use xenon_plan::brief;
-use xenon_plan::import::check_final;
+use xenon_plan::import::write_paths::Closing;
+use xenon_plan::import::{NotFinal, check_final, check_still};
 
 /// Clients wait while running statements delay the closing, so it is given up after this.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,14 +31,15 @@ impl Import {
         }
         self.reopen_after_failed_cutover(cx).await?;
         let is_closed = self.preflight(cx).await?;
+        let variable = self.require_no_write_paths(is_closed).await?;
         if dry_run {
-            return Ok(self.preview());
+            return Ok(self.preview(&variable));
         }
         if !self.record.plan.is_controllable && !is_closed {
             let what = format!("{} accepts writes, and the agent cannot close it", self.source);
             return Err(Refusal::transient(
                 what,
-                "set read_only there now, on a Galera cluster on this node last",
+                format!("set {variable} there now, on a Galera cluster on this node last"),
             ));
         }
         let tasks = tasks_of(&self.source.client).await.map_err(|error| self.source.failure(error))?;
@@ -59,10 +61,15 @@ impl Import {
         for node in &self.record.plan.nodes {
             candidate(cx, node).await?;
         }
-        let position = self.source.state().await?.executed;
-        let nodes = self.reach_everywhere(cx, &position, false).await?;
+        let before = self.source.state().await?;
+        let nodes = self.reach_everywhere(cx, &before.executed, false).await;
         let source = self.source.state().await?;
-        for (node, executed) in nodes {
+        check_still(&before, &source).map_err(not_final)?;
+        if let Some(channel) = source.channel.as_ref().filter(|channel| channel.runs) {
+            let what = format!("the source replicates from {}, which read_only does not stop", channel.from);
+            return Err(Refusal::new(what, "stop that replication"));
+        }
+        for (node, executed) in nodes? {
             let own = executed.subtract(&source.executed);
             if !own.is_empty() {
                 let what = format!("{node} has transactions that the source lacks: {}", brief(&own));
@@ -72,13 +79,33 @@ impl Import {
         Ok(source.is_closed)
     }
 
-    fn preview(&self) -> String {
+    /// M2: refuses if something could commit on the closed source. Returns the variable that closes it.
+    async fn require_no_write_paths(&self, is_closed: bool) -> Result<String, Refusal> {
+        let writers = self.source.writers().await?;
+        let paths = writers.paths_after(Closing::of_source(self.record.plan.is_controllable));
+        let is_passing = paths.lasting.is_empty();
+        let obstacles = paths.lasting.into_iter().chain(paths.passing);
+        let (whats, mut remedies): (Vec<_>, Vec<_>) = obstacles.map(|it| (it.what, it.remedy)).unzip();
+        if whats.is_empty() {
+            return Ok("read_only".to_owned());
+        }
+        let what = whats.join("; ");
+        if writers.dialect.has_super_read_only() && !is_closed {
+            return Ok(format!("super_read_only ({what})"));
+        }
+        remedies.dedup();
+        let what = format!("the source could still commit after the cutover: {what}. Nothing was changed");
+        let refusal = Refusal::new(what, format!("on the source: {}", remedies.join("; ")));
+        Err(Refusal { transient: is_passing, ..refusal })
+    }
+
+    fn preview(&self, variable: &str) -> String {
         let plan = &self.record.plan;
         let source = &self.source;
         let close = if plan.is_controllable {
             format!("set read_only on {source}, and end its clients' sessions")
         } else {
-            format!("wait until you have set read_only on {source}, and check that it commits nothing more")
+            format!("wait until you have set {variable} on {source}, and check that it commits nothing more")
         };
         let afterwards = if plan.has_way_back {
             format!("{source} then replicates from the cluster, so that xenoncli import revert loses nothing")
@@ -105,12 +132,7 @@ impl Import {
             tokio::time::sleep_until(still_until.into()).await;
             self.require_no_prepared_xa().await?;
         }
-        check_final(&last, &nodes, &self.source.state().await?).map_err(|error| {
-            Refusal::transient(
-                error.to_string(),
-                "find what still writes to the source, and repeat the command",
-            )
-        })?;
+        check_final(&last, &nodes, &self.source.state().await?).map_err(not_final)?;
         let plan = &self.record.plan;
         let others = plan.nodes.iter().chain(&plan.witnesses).filter(|id| !plan.voters.contains(id));
         let ask = Ask::CutOver {
@@ -203,4 +225,9 @@ impl Import {
         self.source.open(cx, self.record.plan.tasks.as_ref()).await?;
         self.update(cx, |record| record.closes_source = false).await
     }
+}
+
+/// The refusal is not transient, because a repeated attempt could succeed between two commits of the same writer.
+fn not_final(error: NotFinal) -> Refusal {
+    Refusal::new(error.to_string(), "find what still writes to the source, and repeat the command")
 }

@@ -8,6 +8,7 @@ use xenon_api::{EventKind, Refusal, SourceLogin, SourceTls};
 use xenon_mysql::{Control, MysqlClient, MysqlClientOptions, PeerTls};
 use xenon_plan::SqlError;
 use xenon_plan::import::SourceState;
+use xenon_plan::import::write_paths::Writers;
 use xenon_plan::observation::SourceAddress;
 use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
 
@@ -75,6 +76,15 @@ impl Source {
             result => result,
         }
         .map_err(|error| self.failure(error))
+    }
+
+    pub(super) async fn writers(&self) -> Result<Writers, Refusal> {
+        self.client.writers(TIMEOUT).await.map_err(|error| self.failure(error))
+    }
+
+    /// M5: returns whether a source with `read_only` also has the other settings of [`Source::close`].
+    pub(super) async fn is_fully_closed(&self) -> Result<bool, Refusal> {
+        self.control().await?.is_fully_closed().await.map_err(|error| self.failure(error))
     }
 
     pub(super) async fn control(&self) -> Result<Control, Refusal> {

@@ -85,7 +85,7 @@ impl Import {
         let foreign = source.executed.without_uuid(&primary.server_uuid);
         let stray = self.leader.strays.observe(&foreign, &primary.executed);
         self.note_divergence(cx, &source, &stray);
-        if !source.is_closed && self.record.plan.is_controllable {
+        if self.record.plan.is_controllable && !(source.is_closed && self.source.is_fully_closed().await?) {
             self.source.close(CLOSE_TIMEOUT).await?;
             cx.events.push(
                 EventKind::Warning,

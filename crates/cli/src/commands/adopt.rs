@@ -18,6 +18,9 @@ pub(crate) struct AdoptArguments {
     /// List the steps, and change nothing.
     #[arg(long)]
     dry_run: bool,
+    /// Go ahead in spite of the obstacles with these names, separated by commas.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    accept: Vec<String>,
     /// How long each restart, and each wait for the replicas, may take.
     #[arg(long, value_name = "SECONDS", default_value_t = 900, value_parser = crate::arguments::time::timeout)]
     wait: u32,
@@ -25,7 +28,8 @@ pub(crate) struct AdoptArguments {
 
 pub(crate) async fn run(options: AdoptArguments, asks: bool, access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
-    let Survey { statuses, plan } = survey(&session, named_nodes(&session, &options.nodes).await?).await?;
+    let nodes = named_nodes(&session, &options.nodes).await?;
+    let Survey { statuses, plan } = survey(&session, nodes, &options.accept).await?;
     let names = session.names_of(&statuses);
     let adoption = plan.map_err(|obstacles| refusal_for(&obstacles, &names))?;
     let steps: Vec<String> =

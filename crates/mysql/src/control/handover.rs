@@ -95,6 +95,18 @@ impl Control {
         executed.parse().map(Ok).map_err(|error| SqlError::decode(WHAT, format!("{error}")))
     }
 
+    /// Returns whether a server with `read_only` has the other settings of [`Control::close_for_handover`] too. A restart
+    /// resets them.
+    pub async fn is_fully_closed(&mut self) -> Result<bool, SqlError> {
+        if self.dialect()?.has_super_read_only() {
+            return Ok(!self.rows_of("SELECT 1 FROM DUAL WHERE @@global.super_read_only").await?.is_empty());
+        }
+        let sql = "SELECT @@global.init_connect FROM DUAL WHERE @@global.event_scheduler <> 'ON'";
+        let Some(row) = self.rows_of(sql).await?.pop() else { return Ok(false) };
+        let is_offline = text(&row, 0).is_some_and(|value| mariadb::offline::is_offline(&value));
+        Ok(is_offline || self.rows_of(PRIVILEGED_ROUTINE).await?.is_empty())
+    }
+
     /// Waits until clients have finished the XA transactions that began before closing. Later ones cannot change rows.
     async fn drain_xa(&mut self, deadline: Instant) -> Result<Option<StillWriting>, SqlError> {
         let mut open = self.open_xa().await?;

@@ -36,6 +36,7 @@ pub(crate) use account::{KnownPasswords, ReplicationAccounts, StoredPassword, re
 pub(crate) use channels::PausedChannels;
 pub use handover::StillWriting;
 pub use marker::MarkerWritten;
+pub(crate) use password::password_matches;
 pub use read_only::ReadOnlyOutcome;
 pub use repair::RepairProgress;
 pub use replication::{Applied, Frozen, Stopped};

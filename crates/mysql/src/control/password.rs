@@ -13,7 +13,7 @@ const ROUNDS: u32 = 5_000;
 const ROUNDS_MAX: u32 = 4_095_000;
 
 /// Checks `password` against `stored` (`authentication_string`). Returns `None` for an unknown plugin or hash format.
-pub(super) fn password_matches(plugin: &str, stored: &str, password: &str) -> Option<bool> {
+pub(crate) fn password_matches(plugin: &str, stored: &str, password: &str) -> Option<bool> {
     if password.is_empty() || stored.is_empty() {
         return Some(password.is_empty() && stored.is_empty());
     }

@@ -45,7 +45,7 @@ fn reader_of(row: &Row) -> Option<LogReader> {
 }
 
 /// Splits `10.0.0.1:50482` into host and port. Socket clients have no port.
-fn split_client(client: &str) -> (String, Option<u16>) {
+pub(crate) fn split_client(client: &str) -> (String, Option<u16>) {
     let (host, port) = client.rsplit_once(':').unwrap_or((client, ""));
     match port.parse() {
         Ok(port) => (host.to_owned(), Some(port)),

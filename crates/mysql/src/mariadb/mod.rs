@@ -23,7 +23,7 @@ pub(crate) mod gtid_waits;
 pub(crate) mod locks;
 pub(crate) mod log_readers;
 mod observe;
-mod offline;
+pub(crate) mod offline;
 mod relay_logs;
 mod replication;
 mod reset_binlog;

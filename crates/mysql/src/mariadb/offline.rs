@@ -17,7 +17,7 @@ use crate::literal::quoted;
 const MARK: &str = "/* xenon: offline */";
 
 /// `init_connect` sends clients away.
-pub(super) fn is_offline(init_connect: &str) -> bool {
+pub(crate) fn is_offline(init_connect: &str) -> bool {
     init_connect.starts_with(MARK)
 }
 

@@ -80,7 +80,6 @@ impl MysqlClient {
             accounts: Vec::new(),
             plugins: BTreeSet::new(),
             missing_definers: Vec::new(),
-            unbound: settings.unbound,
             databases: Vec::new(),
             row_bytes: 0,
             index_bytes: 0,

@@ -4,6 +4,7 @@
 
 mod facts;
 mod follow;
+mod writers;
 
 pub use facts::OWN_ACCOUNTS;
 

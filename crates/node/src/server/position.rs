@@ -34,6 +34,9 @@ struct SavedPosition {
     /// S3.26: the part of `executed` that the server has never applied.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     skipped: GtidSet,
+    /// The server did not log what it applied, so all of that enters `gtid_purged`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    applies_unlogged: bool,
     /// The time at which a primary had nothing that `received` lacks, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     complete_until_unix_ms: Option<u64>,
@@ -98,6 +101,7 @@ impl PositionFile {
             shrunk_in,
             settled: self.settle(cx.now, settled, state),
             skipped: self.find_skipped(local, state),
+            applies_unlogged: !state.log_replica_updates,
             complete_until_unix_ms: self.complete_until(cx, state),
         };
         if local.op.is_none() {
@@ -133,7 +137,7 @@ impl PositionFile {
     fn find_skipped(&self, local: &Local, state: &ServerState) -> GtidSet {
         let Some(last) = self.last_of(state) else { return GtidSet::new() };
         let may_have_restarted = !self.is_observed || local.server().is_none();
-        if !may_have_restarted {
+        if !may_have_restarted || last.applies_unlogged {
             return last.skipped.clone();
         }
         last.skipped.union(&skipped_gtids(&last.executed, &last.received, state))

@@ -1,7 +1,7 @@
 //! Decides whether a source can be imported into one node, before anything changes.
 
+use super::{LISTED_MAX, Obstacle};
 use crate::brief;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use xenon_dialect::{Dialect, Series};
 use xenon_gtid::mariadb::server_of;
@@ -10,7 +10,6 @@ use xenon_gtid::{GtidSet, Uuid};
 /// The source must keep its binary logs at least until a copy has ended.
 const RETENTION_MIN_S: u64 = 3_600;
 const RETENTION_ADVISED_S: u64 = 86_400;
-const LISTED_MAX: usize = 10;
 
 /// Without some of these, the server hides objects instead of reporting an error.
 const TO_COPY: [&str; 8] =
@@ -50,8 +49,6 @@ pub struct ImportFacts {
     pub plugins: BTreeSet<String>,
     /// The definers of views and stored programs that are no account.
     pub missing_definers: Vec<String>,
-    /// MariaDB: the accounts that can write in spite of `read_only`.
-    pub unbound: Vec<String>,
     /// The databases that have content, or the first of them.
     pub databases: Vec<String>,
     /// The estimated size of the rows, in bytes.
@@ -69,15 +66,6 @@ pub struct ImportAccount {
     pub host: String,
     /// The authentication plugin.
     pub plugin: String,
-}
-
-/// A reason for refusing an import.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Obstacle {
-    /// The problem.
-    pub what: String,
-    /// The way to remove it.
-    pub remedy: String,
 }
 
 /// The verdict on a source and one node.
@@ -364,12 +352,6 @@ impl Assessment {
                 self.has_way_back = true;
             }
         }
-        if !source.unbound.is_empty() {
-            self.notes.push(format!(
-                "these accounts can write to the source in spite of read_only; no application may use them: {}",
-                listed(source.unbound.iter().cloned())
-            ));
-        }
     }
 
     fn compare_settings(&mut self, source: &ImportFacts, node: &ImportFacts) {
@@ -423,7 +405,6 @@ mod tests {
             accounts: Vec::new(),
             plugins: ["caching_sha2_password".to_owned()].into(),
             missing_definers: Vec::new(),
-            unbound: Vec::new(),
             databases: Vec::new(),
             row_bytes: 0,
             index_bytes: 0,

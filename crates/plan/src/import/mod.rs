@@ -3,15 +3,21 @@
 //! The source and the cluster never both accept writes, and whichever opens has everything that the other acknowledged (I14).
 
 mod assessment;
+mod obstacle;
 mod provider;
+pub mod write_paths;
 
-pub use assessment::{Assessment, ImportAccount, ImportFacts, Obstacle, assess};
+pub use assessment::{Assessment, ImportAccount, ImportFacts, assess};
+pub use obstacle::{Obstacle, Risk, unaccepted};
 pub use provider::is_provider_account;
 
 use crate::brief;
 use crate::observation::SourceAddress;
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{insert, last_of_domains};
+
+/// Further names are only counted.
+pub(crate) const LISTED_MAX: usize = 10;
 
 /// One observation of the source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -63,6 +69,17 @@ pub fn reaches(executed: &GtidSet, target: &GtidSet) -> bool {
 /// Returns whether a server with `executed` has applied `position` and nothing else.
 pub fn is_at(executed: &GtidSet, position: &GtidSet) -> bool {
     reaches(executed, position) && position.contains_set(executed)
+}
+
+/// M2: checks that a source has committed nothing between two observations in which it was closed.
+///
+/// # Errors
+/// The transactions that it has committed.
+pub fn check_still(before: &SourceState, after: &SourceState) -> Result<(), NotFinal> {
+    if before.is_closed && after.is_closed && before.executed != after.executed {
+        return Err(NotFinal::Moved(after.executed.subtract(&before.executed)));
+    }
+    Ok(())
 }
 
 /// M3: checks that every node has exactly the final set. `source` must be read after the nodes.
@@ -139,6 +156,14 @@ mod tests {
         assert_eq!(check("1-5", "1-6", true), Err(NotFinal::Moved(set("6"))));
         assert_eq!(check("1-4", "1-5", true), Err(NotFinal::Lacks("b".to_owned(), set("5"))));
         assert_eq!(check("1-6", "1-5", true), Err(NotFinal::Exceeds("b".to_owned(), set("6"))));
+    }
+
+    #[test]
+    fn only_a_closed_source_must_stand_still() {
+        let at = |numbers, is_closed| SourceState { executed: set(numbers), is_closed, channel: None };
+        assert_eq!(check_still(&at("1-5", false), &at("1-6", true)), Ok(()));
+        assert_eq!(check_still(&at("1-5", true), &at("1-5", true)), Ok(()));
+        assert_eq!(check_still(&at("1-5", true), &at("1-6", true)), Err(NotFinal::Moved(set("6"))));
     }
 
     #[test]

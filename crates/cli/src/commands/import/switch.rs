@@ -39,6 +39,10 @@ pub(super) async fn cut_over(
     }
     note(&message);
     let primary = wait_for_leader(session, NodeStatus::takes_writes).await?;
+    if let Some(divergence) = primary.import.as_ref().and_then(|import| import.divergence.as_ref()) {
+        return Err(Failure::new(format!("the cluster accepts writes, but {divergence}"))
+            .hint("stop that client now, and see xenoncli status"));
+    }
     let back = if survey.own.has_way_back { "To go back: xenoncli import revert. " } else { "" };
     let message = format!(
         "{} is the primary, and accepts writes at {}. {back}When you no longer need the source: xenoncli import finish",
