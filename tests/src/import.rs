@@ -12,6 +12,10 @@ use xenon_testkit::{Account, Installation, LocalCluster, Node, OUTSIDE_INDEX, Sl
 /// The option that makes a MariaDB server a Galera node.
 pub const GALERA_ON: &str = "wsrep-on=ON";
 
+/// The data of each version has its own passwords, and MySQL 8.0 has changed these defaults.
+const BETWEEN_SERIES: &str =
+    "root,app,character_set_server,collation_server,explicit_defaults_for_timestamp,local_infile";
+
 /// An import's source and nodes, with a slow link between them.
 pub struct Import {
     /// The new nodes.
@@ -19,6 +23,8 @@ pub struct Import {
     /// The application, whose clients write to whichever server accepts that.
     pub workload: Workload,
     source: (Node, Account),
+    /// The value of `--accept`.
+    accepted: Option<&'static str>,
     _link: SlowLink,
 }
 
@@ -42,7 +48,8 @@ impl Import {
             true => Workload::start_without_xa(&servers, 48).await?,
             false => Workload::start(&servers, 48).await?,
         };
-        let import = Self { cluster, workload, source, _link: link };
+        let accepted = (base.version != cluster.base().version).then_some(BETWEEN_SERIES);
+        let import = Self { cluster, workload, source, accepted, _link: link };
         import.wait_for_writes().await?;
         Ok(import)
     }
@@ -87,6 +94,7 @@ impl Import {
         let (login, others) = (login_file(&self.cluster).display().to_string(), others.join(","));
         let mut words = vec!["import", step, "--from", &login];
         words.extend(more);
+        words.extend(self.accepted.into_iter().flat_map(|names| ["--accept", names]));
         words.extend((!others.is_empty()).then_some(others.as_str()));
         xenoncli(&self.cluster, 0, &words)
     }

@@ -4,7 +4,7 @@ use crate::SourceLogin;
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_plan::import::Obstacle;
+use xenon_plan::import::{Obstacle, Risk};
 use xenon_plan::primary_tasks::PrimaryTasks;
 
 /// One step of an import. An operator asks one agent, which asks the others.
@@ -17,6 +17,9 @@ pub enum ImportRequest {
         source: SourceLogin,
         /// The other nodes; none means those of `raft.members`.
         nodes: Vec<NodeId>,
+        /// The names of the risks that the operator takes.
+        #[serde(default)]
+        accept: Vec<String>,
     },
     /// Checks, and lets every node copy and follow the source. The addressed node becomes the founder.
     Start {
@@ -26,6 +29,9 @@ pub enum ImportRequest {
         nodes: Vec<NodeId>,
         /// The limit of each node's copy, in MiB a second; 0 means none.
         throttle_mib_s: u32,
+        /// The names of the risks that the operator takes.
+        #[serde(default)]
+        accept: Vec<String>,
     },
     /// Begins to compare this node's tables with the source's.
     Verify,
@@ -123,6 +129,12 @@ pub struct ImportCheck {
     pub row_bytes: u64,
     /// The reasons for a refusal.
     pub obstacles: Vec<Obstacle>,
+    /// Between agents: the obstacles that the operator can accept.
+    #[serde(default)]
+    pub risks: Vec<Risk>,
+    /// The lines of an option file that give the nodes the source's settings.
+    #[serde(default)]
+    pub option_lines: Vec<String>,
     /// Notes for the operator.
     pub notes: Vec<String>,
     /// The account can close and open the source.

@@ -22,6 +22,9 @@ pub struct SourceLogin {
     pub password: Password,
     /// The protection of the connections.
     pub tls: SourceTls,
+    /// `VERIFY_CA`: a verified certificate need not name the host.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_any_name: bool,
 }
 
 /// The protection of the connections to the source.
@@ -34,7 +37,7 @@ pub enum SourceTls {
     Disabled,
     /// The connections are encrypted, and any certificate is accepted.
     Required,
-    /// The certificate must name the host, and be signed by a CA in this file on each node.
+    /// The certificate must be signed by a CA in this file on each node.
     Verified(PathBuf),
 }
 
@@ -88,7 +91,9 @@ impl SourceLogin {
         let port = options.get("port").map_or(Some(DEFAULT_PORT), |port| port.parse().ok());
         let port = port.filter(|port| *port > 0).ok_or(LoginError::Invalid("port"))?;
         let password = options.get("password").map_or("", String::as_str).into();
-        Ok(Self { host, port, user, password, tls: tls_of(&options)? })
+        let accepts_any_name =
+            options.get("ssl-mode").is_some_and(|mode| mode.eq_ignore_ascii_case("VERIFY_CA"));
+        Ok(Self { host, port, user, password, tls: tls_of(&options)?, accepts_any_name })
     }
 }
 

@@ -108,7 +108,7 @@ impl Election {
             _ if *id == self.id => self.explain_self(config, &mut why),
             _ if leads => {
                 let open = self.followed().is_some_and(|(_, info)| info.open);
-                let word = if open { "is open for writes" } else { "does not take writes yet" };
+                let word = if open { self.promoted_server_state() } else { "does not take writes yet" };
                 why.push(format!("it is the leader of term {}; its server {word}", self.record.term));
                 true
             }
@@ -123,6 +123,14 @@ impl Election {
         ExplainedNode { node: id.clone(), leads, may_lead, why }
     }
 
+    fn promoted_server_state(&self) -> &'static str {
+        if self.is_closed_by_import() {
+            "is closed by the revert of the import"
+        } else {
+            "is open for writes"
+        }
+    }
+
     fn explain_leader(&self, config: &GroupConfig, leader: &Leader, why: &mut Vec<String>) -> bool {
         let term = self.record.term;
         if let Some(reason) = &leader.suspended {
@@ -133,7 +141,9 @@ impl Election {
             (true, _) => {
                 format!("it resumes its leadership of term {term}, and waits for a majority")
             }
-            (_, true) => format!("it was elected in term {term}, and its server is open for writes"),
+            (_, true) => {
+                format!("it was elected in term {term}, and its server {}", self.promoted_server_state())
+            }
             (_, false) => format!("it was elected in term {term}, and its server is being promoted"),
         });
         let behind = leader.round.saturating_sub(leader.majority_round);

@@ -34,7 +34,8 @@ impl FromDriver for SqlError {
             Error::Io(IoError::Io(io)) if is_bad_certificate(&io) => Self::unsupported(
                 what,
                 format!(
-                    "{io}; the certificate of {address} must name that host and be signed by replication.ssl-ca"
+                    "{io}; the certificate of {address} must name that host and be signed by replication.ssl-ca, or \
+                     for an import by the ssl-ca of its login, where ssl-mode = VERIFY_CA accepts any name"
                 ),
             ),
             Error::Io(IoError::Io(io)) => Self::Unreachable {

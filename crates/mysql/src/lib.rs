@@ -78,6 +78,7 @@ pub use mariadb::copy_position::{mariadb_set_position_sql, written_at};
 pub use mysql57::mysql57_set_position_sql;
 pub use options::{MysqlClientOptions, Secret};
 pub use outside::OWN_ACCOUNTS;
+pub use outside::settle_tls;
 pub use passwords::Passwords;
 pub use peer_login::{
     LoginProbes, accepts_native_passwords_at, is_encrypted_at, log_in, peer_grants, source_at,

@@ -64,6 +64,8 @@ pub(crate) enum Transport {
     Tls,
     /// TCP with TLS; the certificate must name the host and be signed by a CA in this file.
     VerifiedTls(std::path::PathBuf),
+    /// TCP with TLS; the certificate must be signed by a CA in this file.
+    SignedTls(std::path::PathBuf),
     /// TCP without TLS even if a socket is given.
     PlainTcp,
 }
@@ -337,6 +339,15 @@ fn connection_options(options: &MysqlClientOptions, login: &Login, mysql_client:
         (Transport::Plain | Transport::PlainTcp, _) => builder,
         (Transport::VerifiedTls(ca), _) => builder.ssl_opts(
             SslOpts::default().with_root_certs(vec![ca.clone().into()]).with_disable_built_in_roots(true),
+        ),
+        // The driver tolerates a wrong name only if the error's text contains "NotValidForName". rustls 0.23 words that
+        // error differently, but quotes the expected name. It checks the name after the signature and the dates.
+        (Transport::SignedTls(ca), _) => builder.ssl_opts(
+            SslOpts::default()
+                .with_root_certs(vec![ca.clone().into()])
+                .with_disable_built_in_roots(true)
+                .with_danger_skip_domain_validation(true)
+                .with_danger_tls_hostname_override(Some("NotValidForName.invalid")),
         ),
         (Transport::Tls, _) => builder.ssl_opts(
             SslOpts::default()

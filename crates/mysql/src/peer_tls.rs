@@ -23,6 +23,8 @@ pub enum PeerTls {
     Unverified,
     /// The server's certificate must be signed by a CA in this file. There is no fallback to clear text.
     Verified(PathBuf),
+    /// As `Verified`, but the certificate need not name the host. Only the source of an import has this.
+    Signed(PathBuf),
 }
 
 impl PeerTls {
@@ -44,7 +46,7 @@ impl PeerTls {
     /// Returns the CA file that verifies the server's certificate.
     pub fn ca(&self) -> Option<&Path> {
         match self {
-            Self::Verified(ca) => Some(ca),
+            Self::Verified(ca) | Self::Signed(ca) => Some(ca),
             Self::Off | Self::Preferred | Self::Unverified => None,
         }
     }
@@ -69,6 +71,7 @@ impl PeerTls {
             Self::Off => Transport::PlainTcp,
             Self::Preferred | Self::Unverified => Transport::Tls,
             Self::Verified(ca) => Transport::VerifiedTls(ca.clone()),
+            Self::Signed(ca) => Transport::SignedTls(ca.clone()),
         }
     }
 
@@ -78,7 +81,7 @@ impl PeerTls {
             "{prefix}SSL = {}, {prefix}SSL_CA = {}, {prefix}SSL_VERIFY_SERVER_CERT = {}",
             u8::from(self.is_on()),
             quoted_line(what, &self.ca().map(Path::to_string_lossy).unwrap_or_default())?,
-            u8::from(self.ca().is_some()),
+            u8::from(matches!(self, Self::Verified(_))),
         ))
     }
 }

@@ -2,6 +2,7 @@
 
 mod server_account;
 mod server_changes;
+mod server_import_facts;
 mod server_mariadb;
 mod server_mariadb_handover;
 mod server_mariadb_queries;

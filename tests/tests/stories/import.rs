@@ -12,7 +12,7 @@ use xenon_tests::{
     spawn_xenoncli, wait_for_success, xenoncli,
 };
 
-fn importing(
+pub(crate) fn importing(
     source: &Installation,
     lines: &[String],
     nodes: Options,
@@ -126,6 +126,10 @@ async fn fail_over_and_revert(mut import: Import) -> Result<()> {
     import.cluster.wait_until(HEALS, "another node leads", has_successor).await?;
     import.wait_for_writes().await?;
     ensure!(import.cluster.leader().await.is_none(), "the reverted cluster accepts writes");
+    let refusal = xenoncli(&import.cluster, other, &["import", "abort", "--yes"]).err();
+    ensure!(refusal.context("a reverted import is aborted")?.to_string().contains("to import again"));
+    let explanation = xenoncli(&import.cluster, other, &["explain"])?;
+    ensure!(!explanation.contains("is open for writes"), "{explanation}");
     println!("{}", import.check_source().await?);
     import.cluster.end()
 }

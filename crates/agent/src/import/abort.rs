@@ -3,11 +3,12 @@
 use super::follow::own_control;
 use super::{
     CHANNEL_TIMEOUT, Import, TIMEOUT, ask_agent, ask_node, ask_others, local_failure, no_import, own_login,
-    remove_logins,
+    remove_logins, reverted,
 };
 use crate::io::Context;
 use std::time::Duration;
 use xenon_api::{EventKind, ImportRequest, Refusal, Request};
+use xenon_election::ImportStage;
 use xenon_gtid::Uuid;
 
 /// Removing an incomplete copy can take long.
@@ -60,8 +61,12 @@ pub(super) async fn abort(cx: &Context, slot: &mut Option<Import>) -> Result<Str
 }
 
 async fn require_no_cluster(cx: &Context) -> Result<(), Refusal> {
-    if ask_node(cx, None).await?.cluster.is_none() {
+    let view = ask_node(cx, None).await?;
+    if view.cluster.is_none() {
         return Ok(());
+    }
+    if view.stage == Some(ImportStage::Reverted) {
+        return Err(reverted());
     }
     Err(Refusal::new("the cutover is over", "to go back to the source: xenoncli import revert"))
 }

@@ -1,18 +1,20 @@
 //! Checks a source against every node. Nothing here changes anything.
 
-use super::source::{Source, settle_tls};
-use super::{TIMEOUT, ask_others, local_failure};
+use super::source::Source;
+use super::{TIMEOUT, ask_others, local_failure, reverted};
 use crate::io::Context;
 use crate::io::host::RealHost;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use xenon_api::{
-    FormationFacts, ImportCheck, ImportRequest, NodeStatus, Refusal, Reply, Request, Response, SourceLogin,
+    FormationFacts, ImportCheck, ImportPhase, ImportRequest, NodeStatus, Refusal, Reply, Request, Response,
+    SourceLogin,
 };
 use xenon_election::NodeId;
+use xenon_mysql::settle_tls;
 use xenon_node::Host;
 use xenon_plan::import::write_paths::Closing;
-use xenon_plan::import::{ImportFacts, Obstacle, assess};
+use xenon_plan::import::{ImportFacts, Obstacle, Risk, assess, unaccepted};
 
 /// Listing the tables of a large server takes long.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(20);
@@ -38,7 +40,12 @@ pub(super) fn all_nodes(cx: &Context, named: Vec<NodeId>) -> BTreeSet<NodeId> {
     nodes.into_iter().chain([cx.me.clone()]).collect()
 }
 
-pub(super) async fn all(cx: &Context, login: SourceLogin, named: Vec<NodeId>) -> Result<Checked, Refusal> {
+pub(super) async fn all(
+    cx: &Context,
+    login: SourceLogin,
+    named: Vec<NodeId>,
+    accepted: &[String],
+) -> Result<Checked, Refusal> {
     let mut nodes = Vec::new();
     for id in all_nodes(cx, named) {
         nodes.push(candidate(cx, &id).await?);
@@ -46,7 +53,7 @@ pub(super) async fn all(cx: &Context, login: SourceLogin, named: Vec<NodeId>) ->
     check_together(cx, &nodes)?;
     let login = settle_tls(login).await;
     let (mut check, own_facts) = this_node(cx, &login).await?;
-    let own = check.obstacles.clone();
+    let own = [check.obstacles.clone(), unaccepted(&check.risks, accepted)].concat();
     let mut found = vec![(cx.me.clone(), own)];
     let with_data = nodes.iter().filter(|node| !node.facts.wish.witness);
     let ids: Vec<NodeId> = with_data.map(|node| node.status.id.clone()).collect();
@@ -57,9 +64,12 @@ pub(super) async fn all(cx: &Context, login: SourceLogin, named: Vec<NodeId>) ->
         check.notes.extend(notes);
         check.is_controllable &= other.is_controllable;
         check.has_way_back &= other.has_way_back;
-        found.push((id, other.obstacles));
+        check.option_lines.extend(other.option_lines);
+        found.push((id, [other.obstacles, unaccepted(&other.risks, accepted)].concat()));
     }
     check.obstacles = attributed(&found);
+    check.option_lines.sort();
+    check.option_lines.dedup();
     Box::pin(super::rehearsal::rehearse(cx, &login, &own_facts, &mut check)).await;
     if ids.len() == 1 {
         check
@@ -108,6 +118,9 @@ pub(super) async fn status_of(cx: &Context, id: &NodeId) -> Result<NodeStatus, R
 /// Refuses a node that could not become a member.
 pub(super) async fn candidate(cx: &Context, id: &NodeId) -> Result<Candidate, Refusal> {
     let status = status_of(cx, id).await?;
+    if status.import.as_ref().is_some_and(|import| import.phase == ImportPhase::Reverted) {
+        return Err(reverted());
+    }
     if status.cluster.is_some() || status.view_id > 0 {
         return Err(Refusal::new(
             format!("{id} belongs to a cluster, or did, and an import needs new nodes"),
@@ -186,7 +199,9 @@ pub(super) async fn this_node(
             );
         }
     }
+    found.check_password(&new, login.password.expose().len());
     if old.missing_privileges().is_empty() {
+        found.risks.extend(collisions(cx, &source, &new).await?);
         let paths = source.writers().await?.paths_after(Closing::of_source(found.is_controllable));
         let note = |it: Obstacle| format!("{}. For the cutover, on the source: {}", it.what, it.remedy);
         found.notes.extend(paths.lasting.into_iter().map(note));
@@ -199,11 +214,50 @@ pub(super) async fn this_node(
         databases: old.databases,
         row_bytes: old.row_bytes,
         obstacles: found.obstacles,
+        risks: found.risks,
+        option_lines: found.option_lines,
         notes: found.notes,
         is_controllable: found.is_controllable,
         has_way_back: found.has_way_back,
     };
     Ok((check, new))
+}
+
+/// Finds the source's accounts that have the name of one of Xenon's or of the node's, and another password.
+async fn collisions(cx: &Context, source: &Source, node: &ImportFacts) -> Result<Vec<Risk>, Refusal> {
+    let config = cx.config_in_use();
+    let mut own = vec![
+        ("mysql.admin", &config.mysql.admin, config.mysql.passwd.expose().into()),
+        ("replication.user", &cx.replication_user, cx.replication_password()),
+    ];
+    if let Some(password) = &config.bootstrap.admin_passwd {
+        own.push(("bootstrap.admin-user", &config.bootstrap.admin_user, password.expose().into()));
+    }
+    let mut risks = Vec::new();
+    for (key, user, password) in &own {
+        let hosts = source.client.hosts_with_other_password(user, password, TIMEOUT).await;
+        risks.extend(Risk::of_collision(key, user, &hosts.map_err(|error| source.failure(error))?));
+    }
+    // A node with data has its accounts from the source.
+    if !node.databases.is_empty() {
+        return Ok(risks);
+    }
+    let is_xenons = |user: &String| own.iter().any(|(_, name, _)| *name == user);
+    for account in node.accounts.iter().filter(|it| !it.is_packaged() && !is_xenons(&it.user)) {
+        let old =
+            source.client.password_digest(account, TIMEOUT).await.map_err(|error| source.failure(error))?;
+        let new = cx.mysql_client.password_digest(account, TIMEOUT).await.map_err(local_failure)?;
+        if old.is_some() && old != new {
+            risks.push(Risk {
+                name: account.user.clone(),
+                what: format!(
+                    "{account} exists on the node with another password hash, and would not be copied"
+                ),
+                remedy: "drop or rename it on each node, with sql_log_bin = 0".to_owned(),
+            });
+        }
+    }
+    Ok(risks)
 }
 
 /// Turns obstacles into one refusal.

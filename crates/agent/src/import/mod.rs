@@ -189,7 +189,9 @@ pub(crate) async fn answer(cx: Arc<Context>, request: ImportRequest, who: String
         cx.events.push(EventKind::Config, format!("{} was requested by {who}", request.name()));
     }
     let result = match request {
-        R::Check { source, nodes } => check::all(&cx, source, nodes).await.map(|it| checked(it.check)),
+        R::Check { source, nodes, accept } => {
+            check::all(&cx, source, nodes, &accept).await.map(|it| checked(it.check))
+        }
         R::CheckNode { source } => check::this_node(&cx, &source).await.map(|(check, _)| checked(check)),
         request => {
             let mut slot = cx.importer.import.lock().await;
@@ -209,8 +211,8 @@ async fn change(
 ) -> Result<Response, Refusal> {
     use ImportRequest as R;
     let message = match (request, slot.as_mut()) {
-        (R::Start { source, nodes, throttle_mib_s }, _) => {
-            start::start(cx, slot, source, nodes, throttle_mib_s).await?
+        (R::Start { source, nodes, throttle_mib_s, accept }, _) => {
+            start::start(cx, slot, source, nodes, throttle_mib_s, &accept).await?
         }
         (R::Join { plan, may_begin }, _) => start::join(cx, slot, *plan, may_begin).await?,
         (R::Leave { id }, _) => abort::leave(cx, slot, id).await?,
@@ -230,6 +232,14 @@ async fn change(
 
 fn checked(check: xenon_api::ImportCheck) -> Response {
     Response::ImportCheck(Box::new(check))
+}
+
+fn reverted() -> Refusal {
+    Refusal::new(
+        "the import is reverted: the source takes the writes, and this cluster stays closed",
+        "to import again, stop all agents and their servers, move each node's data directory and raft.meta-datadir \
+         away, and install the nodes anew; see migrate/move-in.md in the manual",
+    )
 }
 
 fn no_import(cx: &Context) -> Refusal {

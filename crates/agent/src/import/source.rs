@@ -4,15 +4,13 @@ use super::TIMEOUT;
 use crate::io::Context;
 use std::fmt;
 use std::time::Duration;
-use xenon_api::{EventKind, Refusal, SourceLogin, SourceTls};
-use xenon_mysql::{Control, MysqlClient, MysqlClientOptions, PeerTls};
+use xenon_api::{EventKind, Refusal, SourceLogin};
+use xenon_mysql::{Control, MysqlClient, PeerTls};
 use xenon_plan::SqlError;
 use xenon_plan::import::SourceState;
 use xenon_plan::import::write_paths::Writers;
 use xenon_plan::observation::SourceAddress;
 use xenon_plan::primary_tasks::{PrimaryTasks, take_over};
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
 pub(super) struct Source {
@@ -27,31 +25,13 @@ impl fmt::Display for Source {
     }
 }
 
-/// Decides once whether to use TLS, so that nobody can switch it off later by hiding the offer.
-pub(super) async fn settle_tls(mut login: SourceLogin) -> SourceLogin {
-    if login.tls == SourceTls::Preferred {
-        let is_offered = PeerTls::is_offered_at(&login.host, login.port, CONNECT_TIMEOUT).await;
-        login.tls = if is_offered == Some(false) { SourceTls::Disabled } else { SourceTls::Required };
-    }
-    login
-}
-
 impl Source {
     pub(super) fn new(login: &SourceLogin) -> Source {
-        let tls = match &login.tls {
-            SourceTls::Disabled => PeerTls::Off,
-            SourceTls::Preferred | SourceTls::Required => PeerTls::Unverified,
-            SourceTls::Verified(ca) => PeerTls::Verified(ca.clone()),
-        };
-        let options = MysqlClientOptions {
-            host: login.host.clone(),
-            port: login.port,
-            socket: None,
-            user: login.user.clone(),
-            password: login.password.expose().into(),
-            connect_deadline: CONNECT_TIMEOUT,
-        };
-        Source { address: login.address(), client: MysqlClient::remote(options, &tls), tls }
+        Source {
+            address: login.address(),
+            client: MysqlClient::of_source(login),
+            tls: PeerTls::of_source(login),
+        }
     }
 
     /// Describes a failure. The error's own text would name the agent's configuration.

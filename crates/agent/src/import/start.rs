@@ -2,7 +2,7 @@
 
 use super::check::{self, CHECK_TIMEOUT, Checked, require_none};
 use super::record::Record;
-use super::source::{Source, settle_tls};
+use super::source::Source;
 use super::{Import, TIMEOUT, answer, ask_node, ask_others, no_import};
 use crate::io::Context;
 use std::io::ErrorKind;
@@ -13,6 +13,7 @@ use xenon_api::{EventKind, ImportPlan, ImportRequest, Refusal, Reply, SourceLogi
 use xenon_dialect::Dialect;
 use xenon_election::NodeId;
 use xenon_gtid::Uuid;
+use xenon_mysql::settle_tls;
 use xenon_node::SINGLE_ACK_VOTERS_MAX;
 
 /// The survey repeats twice a second, which would flood the source with checks.
@@ -35,7 +36,7 @@ pub(crate) async fn start_from_file(cx: &Arc<Context>, path: &Path) -> String {
         Ok(source) => source,
         Err(error) => return format!("bootstrap.import-from, {}, is not usable: {error}", path.display()),
     };
-    let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0 };
+    let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0, accept: Vec::new() };
     let began = Instant::now();
     match Box::pin(answer(Arc::clone(cx), request, String::new())).await {
         Reply::Ok(_) => "the import has begun".to_owned(),
@@ -52,6 +53,7 @@ pub(super) async fn start(
     login: SourceLogin,
     named: Vec<NodeId>,
     throttle_mib_s: u32,
+    accepted: &[String],
 ) -> Result<String, Refusal> {
     let has_cluster = ask_node(cx, None).await?.cluster.is_some();
     let repeated = slot.as_ref().filter(|it| !has_cluster && it.source.address == login.address());
@@ -64,7 +66,7 @@ pub(super) async fn start(
             ImportPlan { source, throttle_mib_s, ..plan }
         }
         None => {
-            let checked = check::all(cx, login, named).await?;
+            let checked = check::all(cx, login, named, accepted).await?;
             require_none(&checked.check.obstacles)?;
             plan_of(cx, checked, throttle_mib_s)
         }

@@ -321,10 +321,7 @@ pub(super) async fn finish(cx: &Context, mut import: Option<&mut Import>) -> Res
         return Ok("no import is open".to_owned());
     }
     if settled(cx).await?.stage != Some(ImportStage::CutOver) {
-        return Err(Refusal::new(
-            "the import is reverted, and the source takes the writes",
-            "remove these nodes",
-        ));
+        return Err(super::reverted());
     }
     if let Some(import) = &mut import {
         import.start_events(cx).await?;

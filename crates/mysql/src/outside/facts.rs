@@ -9,10 +9,12 @@ use xenon_gtid::GtidSet;
 use xenon_plan::SqlError;
 use xenon_plan::import::{ImportAccount, ImportFacts};
 
+use super::settings::comparable;
 use super::{channel_of, decode_set, executed_sql};
 use crate::MysqlClient;
 use crate::databases::SYSTEM;
 use crate::link::{named, text};
+use crate::literal::quoted;
 use crate::observe::{UNLOGGED, describe_filters};
 
 const WHAT: &str = "checking a server for an import";
@@ -65,6 +67,20 @@ fn is_started(row: &&Row) -> bool {
 }
 
 impl MysqlClient {
+    /// Returns a digest of an account's stored password, or `None` if the server lacks the account.
+    pub async fn password_digest(
+        &self,
+        account: &ImportAccount,
+        deadline: Duration,
+    ) -> Result<Option<String>, SqlError> {
+        let sql = format!(
+            "SELECT SHA2(IFNULL(authentication_string, ''), 256) FROM mysql.user WHERE User = {} AND Host = {}",
+            quoted(&account.user),
+            quoted(&account.host)
+        );
+        Ok(self.query(WHAT, &sql, deadline).await?.first().and_then(|row| text(row, 0)))
+    }
+
     /// Describes this server as the source or the target of an import. If the account lacks privileges, only those and
     /// the variables are filled in.
     pub async fn import_facts(&self, deadline: Duration) -> Result<ImportFacts, SqlError> {
@@ -83,7 +99,11 @@ impl MysqlClient {
             databases: Vec::new(),
             row_bytes: 0,
             index_bytes: 0,
-            variables: settings.variables,
+            variables: comparable(settings.variables),
+            chosen: None,
+            zone_offsets: Vec::new(),
+            has_zone_tables: false,
+            rds_retention_hours: None,
         };
         if !facts.missing_privileges().is_empty() {
             return Ok(facts);
@@ -107,6 +127,7 @@ impl MysqlClient {
         facts.missing_definers = rows(7).filter_map(|row| text(row, 0)).filter(|it| !exists(it)).collect();
         facts.row_bytes = number(8, 0);
         facts.index_bytes = number(8, 1);
+        self.add_settings(&mut facts, deadline).await?;
         facts.databases = self.databases(DATABASES_MAX, deadline).await?.names;
         Ok(facts)
     }

@@ -4,9 +4,12 @@
 
 mod facts;
 mod follow;
+mod login;
+mod settings;
 mod writers;
 
 pub use facts::OWN_ACCOUNTS;
+pub use login::settle_tls;
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! Runs the mysqld program: as a server with a clean environment, or briefly to read its version and defaults.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io;
@@ -102,6 +103,17 @@ pub(crate) async fn built_in_data_dir(program: &Path) -> Result<PathBuf, StartEr
         source: io::Error::other("it names no data directory; set datadir in its option file"),
     };
     line.map(|dir| PathBuf::from(dir.trim())).ok_or_else(none)
+}
+
+/// Returns the program's options with their built-in values. The names have underscores.
+pub async fn built_in_options(program: &Path) -> Result<BTreeMap<String, String>, StartError> {
+    let help = program_output(program, &["--no-defaults", "--verbose", "--help"]).await?;
+    let table = help.lines().skip_while(|line| !line.starts_with("-----")).skip(1);
+    let option = |line: &str| {
+        let (name, value) = line.split_once(' ').unwrap_or((line, ""));
+        (name.replace('-', "_"), value.trim().replace("(No default value)", ""))
+    };
+    Ok(table.take_while(|line| !line.is_empty()).map(option).collect())
 }
 
 /// Runs the program and returns its standard output. Empty output is an error.

@@ -1,8 +1,10 @@
 //! Decides whether a source can be imported into one node, before anything changes.
 
-use super::{LISTED_MAX, Obstacle};
+use super::settings::{self, Difference, NodeSettings};
+use super::{LISTED_MAX, Obstacle, Risk};
 use crate::brief;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use xenon_dialect::{Dialect, Series};
 use xenon_gtid::mariadb::server_of;
 use xenon_gtid::{GtidSet, Uuid};
@@ -14,15 +16,6 @@ const RETENTION_ADVISED_S: u64 = 86_400;
 /// Without some of these, the server hides objects instead of reporting an error.
 const TO_COPY: [&str; 8] =
     ["SELECT", "RELOAD", "PROCESS", "LOCK TABLES", "SHOW VIEW", "EVENT", "TRIGGER", "REPLICATION SLAVE"];
-/// Settings that change what an application sees, or whether a statement replicates.
-const COMPARED: [&str; 6] = [
-    "sql_mode",
-    "time_zone",
-    "character_set_server",
-    "collation_server",
-    "max_allowed_packet",
-    "log_bin_trust_function_creators",
-];
 
 /// The settings and contents of a source, or of a node's server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +24,14 @@ pub struct ImportFacts {
     pub dialect: Dialect,
     /// The global variables, with names in lower case.
     pub variables: BTreeMap<String, String>,
+    /// The variables that an option or a statement has set, if the server says so.
+    pub chosen: Option<BTreeSet<String>>,
+    /// The offsets of the effective time zone at [`settings::zone_samples`], in seconds.
+    pub zone_offsets: Vec<i32>,
+    /// The time zone tables are filled.
+    pub has_zone_tables: bool,
+    /// Amazon RDS: the hours for which the service keeps binary logs; 0 until somebody sets them.
+    pub rds_retention_hours: Option<u64>,
     /// The executed GTIDs.
     pub executed: GtidSet,
     /// The GTIDs whose binary logs are gone. MariaDB does not report them.
@@ -68,11 +69,37 @@ pub struct ImportAccount {
     pub plugin: String,
 }
 
+impl fmt::Display for ImportAccount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "'{}'@'{}'", self.user, self.host)
+    }
+}
+
+impl ImportAccount {
+    /// Returns whether every installation from a package has this account.
+    pub fn is_packaged(&self) -> bool {
+        self.host == "localhost" && ["root", "mysql", "debian-sys-maint"].contains(&self.user.as_str())
+    }
+
+    /// Returns whether a login over TCP matches only by a host name. The packages' own accounts use the socket.
+    pub(super) fn needs_name_lookup(&self) -> bool {
+        let has_name = self.host.contains(char::is_alphabetic) && !self.host.contains(':');
+        has_name
+            && !self.is_packaged()
+            && !super::is_provider_account(&self.user)
+            && !self.plugin.ends_with("_socket")
+    }
+}
+
 /// The verdict on a source and one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Assessment {
     /// The reasons for a refusal.
     pub obstacles: Vec<Obstacle>,
+    /// The reasons for a refusal that the operator can accept.
+    pub risks: Vec<Risk>,
+    /// The lines of an option file that give the node the source's settings.
+    pub option_lines: Vec<String>,
     /// Notes for the operator.
     pub notes: Vec<String>,
     /// M2: the account can close and open the source.
@@ -127,6 +154,17 @@ impl ImportFacts {
         let seconds = self.variable("binlog_expire_logs_seconds").parse().unwrap_or(0);
         let days: u64 = self.variable("expire_logs_days").parse().unwrap_or(0);
         if seconds > 0 { seconds } else { days * 86_400 }
+    }
+
+    /// Extends a remedy if the account may be that of a managed service, which allows no `SET GLOBAL`.
+    fn remedy(&self, setting: &str, on_own_server: &str) -> String {
+        if self.rds_retention_hours.is_some() {
+            return format!("in the settings or the parameter group of the RDS instance: {setting}");
+        }
+        if self.missing_for_control().is_empty() {
+            return on_own_server.to_owned();
+        }
+        format!("{on_own_server} (on a managed service, in the provider's settings: {setting})")
     }
 
     fn has_account(&self, account: &ImportAccount) -> bool {
@@ -185,20 +223,23 @@ impl Assessment {
 
     fn check_binary_log(&mut self, source: &ImportFacts) {
         if source.variable("log_bin") != "ON" {
-            self.refuse("the source has no binary log", "set log_bin in its option file, and restart it");
+            self.refuse(
+                "the source has no binary log",
+                source.remedy("enable automated backups", "set log_bin in its option file, and restart it"),
+            );
         }
         if source.dialect.has_gtid_sets() && source.variable("gtid_mode") != "ON" {
             self.refuse(
                 format!("the source's gtid_mode is {}", source.variable("gtid_mode")),
-                "run these on the source and its replicas, each on all before the next, and add both settings to \
+                source.remedy("enforce_gtid_consistency = ON and gtid_mode = ON", "run these on the source and its replicas, each on all before the next, and add both settings to \
                  their option files: SET GLOBAL enforce_gtid_consistency = ON; SET GLOBAL gtid_mode = OFF_PERMISSIVE; \
-                 SET GLOBAL gtid_mode = ON_PERMISSIVE; SET GLOBAL gtid_mode = ON;",
+                 SET GLOBAL gtid_mode = ON_PERMISSIVE; SET GLOBAL gtid_mode = ON;"),
             );
         }
         if source.variable("binlog_format") != "ROW" {
             self.refuse(
                 format!("the source's binlog_format is {}", source.variable("binlog_format")),
-                "on the source: SET GLOBAL binlog_format = ROW, also in its option file, and let its clients reconnect",
+                source.remedy("binlog_format = ROW", "on the source: SET GLOBAL binlog_format = ROW, also in its option file, and let its clients reconnect"),
             );
         }
         if !source.filters.is_empty() {
@@ -216,21 +257,32 @@ impl Assessment {
                 "set wsrep_gtid_mode = ON and log_slave_updates = ON on its nodes, and restart them one by one",
             );
         }
-        let retention_s = source.retention_s();
-        let expiry = format!("the source deletes binary logs after {retention_s} s");
-        if (1..RETENTION_MIN_S).contains(&retention_s) {
-            self.refuse(
-                expiry,
-                format!("on the source: SET GLOBAL binlog_expire_logs_seconds = {RETENTION_ADVISED_S}"),
-            );
-        } else if (1..RETENTION_ADVISED_S).contains(&retention_s) {
-            self.notes.push(format!("{expiry}, so the copy must end within that time"));
-        }
+        self.check_retention(source);
         if let Some(upstream) = &source.replicates_from {
             self.refuse(
                 format!("the source replicates from {upstream}, and would go on writing after the cutover"),
                 "name the server that takes the writes, or stop that replication",
             );
+        }
+    }
+
+    fn check_retention(&mut self, source: &ImportFacts) {
+        let (retention_s, remedy) = match (source.rds_retention_hours, source.retention_s()) {
+            (Some(hours), _) => (
+                hours.saturating_mul(3_600),
+                "on the source: CALL mysql.rds_set_configuration('binlog retention hours', 24)".to_owned(),
+            ),
+            (None, 0) => return,
+            (None, seconds) => {
+                let setting = format!("binlog_expire_logs_seconds = {RETENTION_ADVISED_S}");
+                (seconds, source.remedy(&setting, &format!("on the source: SET GLOBAL {setting}")))
+            }
+        };
+        let expiry = format!("the source deletes binary logs after {retention_s} s");
+        if retention_s < RETENTION_MIN_S {
+            self.refuse(expiry, remedy);
+        } else if retention_s < RETENTION_ADVISED_S {
+            self.notes.push(format!("{expiry}, so the copy must end within that time"));
         }
     }
 
@@ -249,17 +301,6 @@ impl Assessment {
             self.refuse(
                 "the node has the source's server_uuid",
                 "delete auto.cnf in the node's data directory, and restart its mysqld",
-            );
-        }
-        let name = "lower_case_table_names";
-        if source.variable(name) != node.variable(name) {
-            self.refuse(
-                format!(
-                    "{name} is {} on the source, and {} on the node",
-                    source.variable(name),
-                    node.variable(name)
-                ),
-                "initialize the node's data directory again with the source's value",
             );
         }
     }
@@ -355,20 +396,58 @@ impl Assessment {
     }
 
     fn compare_settings(&mut self, source: &ImportFacts, node: &ImportFacts) {
-        // Older servers call utf8mb3 by its alias.
-        let value = |facts: &ImportFacts, name| facts.variable(name).replace("utf8mb3", "utf8");
-        for name in COMPARED.into_iter().filter(|name| value(source, name) != value(node, name)) {
-            self.notes.push(format!(
-                "{name} is '{}' on the source, and '{}' on a node",
-                source.variable(name),
-                node.variable(name)
-            ));
+        let own = NodeSettings {
+            dialect: node.dialect,
+            variables: &node.variables,
+            zone_offsets: &node.zone_offsets,
+        };
+        for Difference { risk, line, is_visible } in settings::compare(source, own) {
+            match risk.name.as_str() {
+                "lower_case_table_names" => {
+                    self.refuse(
+                        risk.what,
+                        "initialize the node's data directory again with the source's value",
+                    );
+                }
+                // The node could neither load nor replicate such a REVOKE.
+                "partial_revokes" if source.variable(&risk.name) == "ON" => {
+                    self.refuse(risk.what, risk.remedy)
+                }
+                _ if is_visible => self.risks.push(risk),
+                _ if line.is_none() => self.notes.push(risk.what),
+                _ => {}
+            }
+            self.option_lines.extend(line);
+        }
+        if source.has_zone_tables && !node.has_zone_tables {
+            self.risks.push(Risk {
+                name: "time_zone_tables".to_owned(),
+                what: "the source knows time zones by name, and the node does not".to_owned(),
+                remedy: "load them on each node with mysql_tzinfo_to_sql and sql_log_bin = 0, before an option names one"
+                    .to_owned(),
+            });
+        }
+        let unknown = settings::unknown_to(node, source);
+        if !unknown.is_empty() {
+            let names = listed(unknown.into_iter().cloned());
+            self.notes.push(format!("the source has settings that the node's server does not know: {names}"));
+        }
+    }
+
+    /// Refuses a password that the node's server would not take for replication, after the whole copy.
+    pub fn check_password(&mut self, node: &ImportFacts, password_bytes: usize) {
+        let limit = node.dialect.source_password_bytes_max();
+        if password_bytes > limit {
+            self.refuse(
+                format!("the password of the source's account has more than {limit} bytes, which a replica cannot use"),
+                "give that account a shorter password",
+            );
         }
     }
 }
 
 fn names(accounts: &[&ImportAccount]) -> String {
-    listed(accounts.iter().map(|account| format!("'{}'@'{}'", account.user, account.host)))
+    listed(accounts.iter().map(ToString::to_string))
 }
 
 fn listed(names: impl Iterator<Item = String>) -> String {
@@ -382,101 +461,4 @@ fn listed(names: impl Iterator<Item = String>) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn server(version: &str, server_id: &str) -> ImportFacts {
-        let variables = [
-            ("log_bin", "ON"),
-            ("gtid_mode", "ON"),
-            ("binlog_format", "ROW"),
-            ("server_id", server_id),
-            ("server_uuid", server_id),
-        ];
-        ImportFacts {
-            dialect: Dialect::parse(version).expect("a version"),
-            variables: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            executed: GtidSet::new(),
-            purged: GtidSet::new(),
-            privileges: ["ALL PRIVILEGES".to_owned()].into(),
-            filters: String::new(),
-            replicates_from: None,
-            galera_nodes: 0,
-            accounts: Vec::new(),
-            plugins: ["caching_sha2_password".to_owned()].into(),
-            missing_definers: Vec::new(),
-            databases: Vec::new(),
-            row_bytes: 0,
-            index_bytes: 0,
-        }
-    }
-
-    fn set(numbers: &str) -> GtidSet {
-        format!("3e11fa47-71ca-11e1-9e33-c80aa9429562:{numbers}").parse().expect("a set")
-    }
-
-    fn account(user: &str, plugin: &str) -> Vec<ImportAccount> {
-        vec![ImportAccount { user: user.to_owned(), host: "%".to_owned(), plugin: plugin.to_owned() }]
-    }
-
-    fn assign(facts: &mut ImportFacts, name: &str, value: &str) {
-        facts.variables.insert(name.to_owned(), value.to_owned());
-    }
-
-    #[test]
-    fn the_series_decide_on_the_import_and_on_the_way_back() {
-        for (source, node, verdict) in [
-            ("8.0.33", "8.0.20", Some(true)),
-            ("8.0.33", "8.4.2", Some(true)),
-            ("5.7.20", "8.0.33", Some(false)),
-            ("10.11.9-MariaDB", "11.8.2-MariaDB", Some(true)),
-            ("5.7.20", "8.4.2", None),
-            ("8.4.2", "8.0.33", None),
-            ("10.11.9-MariaDB", "8.4.2", None),
-        ] {
-            let found = assess(&server(source, "9"), &server(node, "1"), "xenon");
-            assert_eq!(
-                found.obstacles.is_empty().then_some(found.has_way_back),
-                verdict,
-                "{source} into {node}"
-            );
-        }
-    }
-
-    #[test]
-    fn each_obstacle_is_named() {
-        type Change = fn(&mut ImportFacts, &mut ImportFacts);
-        let cases: [(Change, &str); 13] = [
-            (|source, _| assign(source, "log_bin", "OFF"), "no binary log"),
-            (|source, _| assign(source, "gtid_mode", "OFF"), "gtid_mode is OFF"),
-            (|source, _| assign(source, "binlog_format", "MIXED"), "binlog_format is MIXED"),
-            (|source, _| assign(source, "binlog_expire_logs_seconds", "60"), "after 60 s"),
-            (|source, _| assign(source, "server_id", "1"), "server_id, 1"),
-            (|source, _| assign(source, "lower_case_table_names", "1"), "lower_case_table_names"),
-            (|source, _| source.filters = "Binlog_Do_DB=a".to_owned(), "leaves out"),
-            (|source, _| source.replicates_from = Some("a:1".to_owned()), "replicates from a:1"),
-            (|source, _| source.privileges.clear(), "lacks SELECT"),
-            (|source, _| source.accounts = account("old", "mysql_native_password"), "plugin of 'old'@'%'"),
-            (|source, _| source.accounts = account("xenon", ""), "the agent's account"),
-            (|_, node| node.executed = set("1"), "no databases, but GTIDs"),
-            (|_, node| node.databases = vec!["shop".to_owned()], "has databases (shop)"),
-        ];
-        for (change, wanted) in cases {
-            let mut source = server("8.0.33", "9");
-            let mut node = server("8.4.2", "1");
-            change(&mut source, &mut node);
-            let found = assess(&source, &node, "xenon").obstacles;
-            assert!(matches!(&found[..], [only] if only.what.contains(wanted)), "{wanted}: {found:?}");
-        }
-    }
-
-    #[test]
-    fn restored_data_must_be_continued_by_the_binary_logs() {
-        let source = ImportFacts { executed: set("1-9"), purged: set("1-4"), ..server("8.4.2", "9") };
-        for (restored, is_accepted) in [("1-5", true), ("1-3", false), ("1-10", false)] {
-            let databases = vec!["shop".to_owned()];
-            let node = ImportFacts { executed: set(restored), databases, ..server("8.4.2", "1") };
-            assert_eq!(assess(&source, &node, "xenon").obstacles.is_empty(), is_accepted, "{restored}");
-        }
-    }
-}
+mod tests;

@@ -5,6 +5,7 @@
 mod assessment;
 mod obstacle;
 mod provider;
+pub mod settings;
 pub mod write_paths;
 
 pub use assessment::{Assessment, ImportAccount, ImportFacts, assess};

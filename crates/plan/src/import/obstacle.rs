@@ -36,7 +36,9 @@ impl Risk {
                 "{accounts} has the name of Xenon's own account ({key}) and another password. Its clients would be \
                  refused, and a later change to it would change Xenon's account"
             ),
-            remedy: format!("choose another name with {key} on every node, or rename that account"),
+            remedy: format!(
+                "rename that account, or change {key} on every node and rename any account that Xenon has created"
+            ),
         })
     }
 }

@@ -15,6 +15,7 @@ const FILES: &str = r"
     printf '%s\n' '[client]' host=db4 user=mover password=a-password-of-our-own >old.cnf";
 const DATA: &str = r#"mysql -e "
     CREATE USER mover IDENTIFIED BY 'a-password-of-our-own'; GRANT ALL ON *.* TO mover WITH GRANT OPTION;
+    CREATE USER web@localhost IDENTIFIED BY 'web';
     CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); INSERT INTO shop.orders VALUES (1)""#;
 const ROWS: &str = "-Ne 'SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.orders'";
 const LOGIN: &str = "mysql --defaults-file=/etc/xenon/admin.cnf";
@@ -38,6 +39,11 @@ pub(crate) async fn move_in_and_back(server: Server) -> Result<()> {
     NODES[1].expect("xenoncli import cutover", 0, "").await?;
     NODES[2].run(&format!("{LOGIN} -e 'INSERT INTO shop.orders VALUES (3)'")).await?;
     NODES[0].expect(&format!("{LOGIN} {ROWS}"), 0, "1,2,3").await?;
+    let settings =
+        "-Ne 'SELECT CONCAT(@@time_zone, @@sql_mode, @@innodb_ft_min_token_size, @@global.wait_timeout)'";
+    NODES[0]
+        .expect(&format!("mysql --no-defaults -h127.0.0.1 -uweb -pweb {settings}"), 0, "+08:002999")
+        .await?;
 
     let revert = async || NODES[2].expect("xenoncli import revert", 0, "accepts writes").await;
     cluster.eventually(SETTLES, "the import is reverted", revert).await?;
@@ -51,7 +57,8 @@ async fn prepare_source(server: Server) -> Result<()> {
         Server::Mariadb => ("/etc/mysql/mariadb.conf.d/99-source.cnf", ""),
         Server::Mysql => ("/etc/mysql/my.cnf", "gtid-mode=ON enforce-gtid-consistency=ON"),
     };
-    let options = "bind-address=0.0.0.0 server-id=99 log-bin=binlog binlog-format=ROW log-slave-updates";
+    let options = "bind-address=0.0.0.0 server-id=99 log-bin=binlog binlog-format=ROW log-slave-updates \
+                   default-time-zone=+08:00 sql-mode= innodb-ft-min-token-size=2 wait-timeout=999";
     let unit = server.unit();
     SOURCE
         .run(&format!(

@@ -74,6 +74,9 @@ pub(crate) struct SourceArguments {
     /// The other nodes of the new cluster, separated by commas. The default is raft.members.
     #[arg(value_name = "NODES")]
     nodes: Vec<String>,
+    /// Go ahead in spite of the differing settings and colliding accounts with these names, separated by commas.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    accept: Vec<String>,
 }
 
 #[derive(Debug, Args)]
@@ -135,15 +138,31 @@ pub(super) fn refusal_for(obstacles: &[Obstacle], names: &Names) -> Failure {
     Failure::new(names.substitute(&format!("nothing was changed, for {} reasons:{list}", obstacles.len())))
 }
 
-async fn ask_for_check(session: &Session, source: SourceLogin, nodes: Vec<NodeId>) -> Outcome<ImportCheck> {
-    let request = Request::Import(ImportRequest::Check { source, nodes });
+async fn ask_for_check(
+    session: &Session,
+    source: SourceLogin,
+    nodes: Vec<NodeId>,
+    accept: &[String],
+) -> Outcome<ImportCheck> {
+    let request = Request::Import(ImportRequest::Check { source, nodes, accept: accept.to_vec() });
     let Response::ImportCheck(check) = session.ask(session.local(), request, STEP_TIMEOUT).await? else {
         return Err(Failure::unexpected_response(session.local()));
     };
     if !check.obstacles.is_empty() {
+        if !check.option_lines.is_empty() {
+            note(&output::printable(option_lines(&check).trim_start()));
+        }
         return Err(refusal_for(&check.obstacles, &session.names().await));
     }
     Ok(*check)
+}
+
+fn option_lines(check: &ImportCheck) -> String {
+    if check.option_lines.is_empty() {
+        return String::new();
+    }
+    let lines = check.option_lines.join("\n  ");
+    format!("\nThese lines below [mysqld] give the nodes the source's settings:\n  {lines}")
 }
 
 fn summary(source: &SourceLogin, check: &ImportCheck) -> String {
@@ -151,16 +170,18 @@ fn summary(source: &SourceLogin, check: &ImportCheck) -> String {
     let databases =
         if check.databases.is_empty() { "no tables".to_owned() } else { check.databases.join(", ") };
     output::printable(&format!(
-        "{} can be imported: {}, about {} MiB of rows; {databases}{notes}",
+        "{} can be imported: {}, about {} MiB of rows; {databases}{notes}{}",
         source.address(),
         check.version,
-        check.row_bytes >> 20
+        check.row_bytes >> 20,
+        option_lines(check)
     ))
 }
 
 async fn check(session: &Session, options: &SourceArguments, output: Output) -> Outcome {
     let (source, _) = read_login(&options.from)?;
-    let check = ask_for_check(session, source.clone(), named_nodes(session, &options.nodes).await?).await?;
+    let nodes = named_nodes(session, &options.nodes).await?;
+    let check = ask_for_check(session, source.clone(), nodes, &options.accept).await?;
     match output {
         Output::Table => output::print(&summary(&source, &check)),
         Output::Json => output::json(&Object::new(vec![
@@ -170,6 +191,7 @@ async fn check(session: &Session, options: &SourceArguments, output: Output) -> 
             ("row_bytes", json!(check.row_bytes)),
             ("has_way_back", json!(check.has_way_back)),
             ("notes", json!(check.notes)),
+            ("option_lines", json!(check.option_lines)),
         ])),
     }
 }
@@ -185,11 +207,17 @@ async fn start(
     admit(session, Operation::Import).await?;
     let nodes = named_nodes(session, &options.nodes).await?;
     if session.status(session.local()).await?.import.is_none() {
-        note(&summary(&source, &ask_for_check(session, source.clone(), nodes.clone()).await?));
+        note(&summary(
+            &source,
+            &ask_for_check(session, source.clone(), nodes.clone(), &options.accept).await?,
+        ));
     }
-    let message =
-        demand(session, session.local(), ImportRequest::Start { source, nodes, throttle_mib_s: throttle })
-            .await?;
+    let message = demand(
+        session,
+        session.local(),
+        ImportRequest::Start { source, nodes, throttle_mib_s: throttle, accept: options.accept.clone() },
+    )
+    .await?;
     if no_wait {
         return output::done(output, session.local(), &format!("{message}; see xenoncli import status"));
     }

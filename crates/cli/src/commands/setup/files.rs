@@ -1,9 +1,9 @@
 //! The files of a new node: xenon.json, the server's option file and certificate, and the administrator's login.
 
 use super::server::Server;
+use super::source::Source;
 use super::system::Owner;
 use super::{STATE_DIR, SetupArguments, members};
-use crate::commands::import::read_login;
 use crate::commands::init;
 use crate::failure::{Failure, Outcome};
 use crate::master_secret::derive;
@@ -38,6 +38,7 @@ impl Files {
         arguments: &SetupArguments,
         own: &Endpoint,
         server: &Server,
+        source: Option<Source>,
         secret: Secret,
     ) -> Outcome<Self> {
         if arguments.defaults_file.as_deref() == Some(Path::new(OPTION_FILE)) {
@@ -46,7 +47,8 @@ impl Files {
                 .usage());
         }
         let password = derive(&secret, Credential::AdminPassword);
-        let import = arguments.import_from.as_deref().map(read_login).transpose()?.map(|(_, text)| text);
+        let options = server.option_file() + source.as_ref().map_or("", |source| &source.options);
+        let import = source.map(|source| source.login);
         let mut bootstrap = json!({"initialize": true, "admin-passwd": password.expose()});
         if let (Some(_), Some(keys)) = (&import, bootstrap.as_object_mut()) {
             keys.insert("import-from".to_owned(), IMPORT_FILE.into());
@@ -80,7 +82,7 @@ impl Files {
             loaded.config.client.listen.as_ref().map_or(server.port, ListenAddress::port),
         );
         let certificate = server.needs_certificate().then(|| self_signed(own.host())).transpose()?;
-        Ok(Self { config, options: server.option_file(), login, certificate, import })
+        Ok(Self { config, options, login, certificate, import })
     }
 
     pub(super) fn write(&self, owner: Owner) -> Outcome {

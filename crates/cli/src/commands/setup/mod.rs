@@ -9,6 +9,7 @@ pub(super) mod local_login;
 mod members;
 mod progress;
 mod server;
+mod source;
 mod standalone;
 mod system;
 pub(crate) mod uninstall;
@@ -20,6 +21,7 @@ use crate::session::Session;
 use crate::{master_secret, session};
 use files::Files;
 use server::Server;
+use source::Source;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use system::{Owner, Unit};
@@ -62,7 +64,7 @@ pub(crate) struct SetupArguments {
     /// The server's option file. The default is that of the distribution.
     #[arg(long, value_name = "FILE")]
     defaults_file: Option<PathBuf>,
-    /// A client option file with the login of a running server. The members import it instead of starting empty.
+    /// A client option file with the login of a running server. The members take its settings, and import it instead of starting empty.
     #[arg(long, value_name = "FILE", conflicts_with = "replace")]
     import_from: Option<PathBuf>,
     /// Allow the members to reach the ports of the agent and of mysqld through firewalld or ufw.
@@ -160,7 +162,11 @@ async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Ou
 async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     let own = members::local(&arguments.members, arguments.address.as_ref())?;
     let server = Server::find(arguments.basedir.as_deref(), arguments.defaults_file.as_deref()).await?;
-    let files = Files::prepare(arguments, &own, &server, secret)?;
+    let source = match &arguments.import_from {
+        Some(login) => Some(Box::pin(Source::read(login, &server)).await?),
+        None => None,
+    };
+    let files = Files::prepare(arguments, &own, &server, source, secret)?;
     let owner = Owner::of_server().await?;
     let units = Unit::of_server().await?;
     require_unused(&server, &units)?;

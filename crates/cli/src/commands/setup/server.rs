@@ -5,10 +5,11 @@ use super::{MANUAL_INSTALLATION, data_dir};
 use crate::commands::init;
 use crate::failure::{Failure, Outcome};
 use anyhow::Context;
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use xenon_dialect::Dialect;
-use xenon_mysqld::{Defaults, find_mysqld, program_dialect};
+use xenon_mysqld::{Defaults, built_in_options, find_mysqld, program_dialect};
 use xenon_options::Template;
 
 const BASEDIRS: [&str; 2] = ["/usr", "/usr/local/mysql"];
@@ -21,7 +22,8 @@ pub(super) struct Server {
     pub(super) port: u16,
     defaults_file: Option<PathBuf>,
     defaults: Defaults,
-    dialect: Dialect,
+    pub(super) dialect: Dialect,
+    program: PathBuf,
 }
 
 impl Server {
@@ -55,9 +57,22 @@ impl Server {
             socket: path("socket", Path::new("/run/mysqld/mysqld.sock"))?,
             port: defaults.value("port").and_then(|port| port.parse().ok()).unwrap_or(3306),
             dialect,
+            program,
             defaults_file,
             defaults,
         })
+    }
+
+    /// Returns the values with which the agent would start the server.
+    pub(super) async fn variables(&self) -> Outcome<BTreeMap<String, String>> {
+        let mut variables = built_in_options(&self.program).await.context("the server cannot be used")?;
+        for setting in xenon_options::option_file(Template::of(&self.dialect)) {
+            variables.insert(setting.name.to_owned(), setting.value.to_owned());
+        }
+        for (name, value) in variables.iter_mut().filter(|(name, _)| self.defaults.has(name)) {
+            *value = self.defaults.value(name).unwrap_or("ON").to_owned();
+        }
+        Ok(variables)
     }
 
     /// Fails if the server has logs or tablespaces outside its data directory. A new server would take them for its own.
