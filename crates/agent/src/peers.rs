@@ -7,10 +7,12 @@ use std::net::IpAddr;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use xenon_api::{
-    Call, Envelope, PATH_CALL, PATH_PEER, PATH_STREAM, PROTOCOL_VERSION, Refusal, Reply, StreamRequest,
+    Call, Envelope, PATH_CALL, PATH_PEER, PATH_STREAM, PROTOCOL_VERSION, Refusal, Reply, Request,
+    StreamRequest,
 };
 use xenon_channel::{AddressBook, Answer, Incoming, Outgoing};
 use xenon_node::printable;
+use xenon_operations::import::STEP_TIMEOUT;
 
 /// How long a call may wait for the loop's answer; the longest are waits for events.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -112,15 +114,16 @@ async fn on_call(incoming: &Incoming, inputs: &mpsc::Sender<Input>) -> Outgoing 
     let mut call = call;
     // The caller names itself; its address is that of the connection.
     call.who = with_address(&printable(&call.who), incoming.peer.addr().ip());
+    let timeout = if matches!(call.request, Request::Import(_)) { STEP_TIMEOUT } else { CALL_TIMEOUT };
     let (reply, answer) = oneshot::channel();
     if inputs.send(Input::Call { call, reply }).await.is_err() {
         return Outgoing::text(503, "this agent is stopping");
     }
-    match tokio::time::timeout(CALL_TIMEOUT, answer).await {
+    match tokio::time::timeout(timeout, answer).await {
         Ok(Ok(reply)) => Outgoing::json(&reply),
         Ok(Err(_)) => Outgoing::text(503, "this agent is stopping"),
         Err(_) => Outgoing::json(&Reply::Refused(Refusal {
-            what: format!("this agent did not answer within {} s", CALL_TIMEOUT.as_secs()),
+            what: format!("this agent did not answer within {} s", timeout.as_secs()),
             hint: "check that agent's log".to_owned(),
             ask: None,
             transient: false,

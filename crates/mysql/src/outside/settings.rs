@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use tokio::time::Instant;
 use xenon_mysqld::MARIADB_OFFLINE_PREFIX;
 use xenon_plan::SqlError;
 use xenon_plan::import::ImportFacts;
 use xenon_plan::import::settings::zone_samples;
 
 use crate::MysqlClient;
-use crate::link::{Rows, text};
+use crate::link::{Link, Purpose, Rows, text, until};
 
 const WHAT: &str = "reading the server's settings";
 /// `ER_NO_SUCH_TABLE`.
@@ -38,35 +39,41 @@ impl MysqlClient {
         facts: &mut ImportFacts,
         deadline: Duration,
     ) -> Result<(), SqlError> {
+        let until = until(deadline);
+        // A new session has the current global time zone.
+        let mut link = self.open(Purpose::Reading, until).await?;
         let sql = if facts.dialect.has_variable_origins() { CHOSEN_MARIADB } else { CHOSEN };
-        let chosen: BTreeSet<_> =
-            self.rows_if_table_exists(sql, deadline).await?.iter().filter_map(|row| text(row, 0)).collect();
+        let chosen: BTreeSet<_> = rows_if_table_exists(&mut link, sql, until)
+            .await?
+            .iter()
+            .filter_map(|row| text(row, 0))
+            .collect();
         facts.chosen = (!chosen.is_empty()).then_some(chosen);
-        let zones = self.rows_if_table_exists("SELECT 1 FROM mysql.time_zone_name LIMIT 1", deadline).await?;
+        let zones =
+            rows_if_table_exists(&mut link, "SELECT 1 FROM mysql.time_zone_name LIMIT 1", until).await?;
         facts.has_zone_tables = !zones.is_empty();
-        facts.zone_offsets = self.zone_offsets(deadline).await?;
-        let retention = self.rows_if_table_exists(RDS_RETENTION, deadline).await?;
+        facts.zone_offsets = zone_offsets(&mut link, until).await?;
+        let retention = rows_if_table_exists(&mut link, RDS_RETENTION, until).await?;
         facts.rds_retention_hours =
             retention.first().map(|row| text(row, 0).and_then(|it| it.parse().ok()).unwrap_or(0));
         Ok(())
     }
+}
 
-    /// Uses a new session, which has the current global zone.
-    async fn zone_offsets(&self, deadline: Duration) -> Result<Vec<i32>, SqlError> {
-        let offset = |time| format!("TIMESTAMPDIFF(SECOND, '1970-01-01', FROM_UNIXTIME({time})) - {time}");
-        let sql = format!(
-            "SELECT CONCAT_WS(',', {}) AS offsets",
-            Vec::from_iter(zone_samples().map(offset)).join(", ")
-        );
-        let sets = self.query_once(WHAT, |_| sql, deadline).await?;
-        let list = sets.iter().flatten().find_map(|row| text(row, 0)).unwrap_or_default();
-        list.split(',').map(|it| it.parse().map_err(|_| SqlError::decode(WHAT, "not an offset"))).collect()
-    }
+async fn zone_offsets(link: &mut Link, until: Instant) -> Result<Vec<i32>, SqlError> {
+    let offset = |time| format!("TIMESTAMPDIFF(SECOND, '1970-01-01', FROM_UNIXTIME({time})) - {time}");
+    let sql = format!(
+        "SELECT CONCAT_WS(',', {}) AS offsets",
+        Vec::from_iter(zone_samples().map(offset)).join(", ")
+    );
+    let sets = link.query(WHAT, sql, until).await?;
+    let list = sets.iter().flatten().find_map(|row| text(row, 0)).unwrap_or_default();
+    list.split(',').map(|it| it.parse().map_err(|_| SqlError::decode(WHAT, "not an offset"))).collect()
+}
 
-    async fn rows_if_table_exists(&self, sql: &str, deadline: Duration) -> Result<Rows, SqlError> {
-        match self.query_once(WHAT, |_| sql.to_owned(), deadline).await {
-            Err(error) if error.is_code(NO_SUCH_TABLE) => Ok(Rows::new()),
-            sets => Ok(sets?.concat()),
-        }
+async fn rows_if_table_exists(link: &mut Link, sql: &str, until: Instant) -> Result<Rows, SqlError> {
+    match link.query(WHAT, sql, until).await {
+        Err(error) if error.is_code(NO_SUCH_TABLE) => Ok(Rows::new()),
+        sets => Ok(sets?.concat()),
     }
 }
