@@ -35,6 +35,22 @@ fn the_invariants_hold_in_imports() {
 }
 
 #[test]
+fn mistakes_in_the_cutover_and_the_revert_are_found() {
+    let wanted = Constraints { import: true, ..Constraints::default() };
+    let mutants = Subject::mutants();
+    for (name, invariants) in [
+        ("found-before-final-set", &["I2"][..]),
+        ("reopen-after-founding", &["I2", "I14"]),
+        ("revert-before-final-set", &["I14"]),
+    ] {
+        let (_, subject) = mutants.iter().find(|(known, _)| *known == name).unwrap();
+        let summary = Batch { wanted, ..batch(1, SEEDS, *subject) }.run(&|_| {});
+        let (_, broken) = summary.failures.first().expect(name);
+        assert!(invariants.iter().any(|invariant| broken.contains(invariant)), "{name}: {broken}");
+    }
+}
+
+#[test]
 fn the_advice_works_after_disasters() {
     let wanted = Constraints { disaster: true, ..Constraints::default() };
     let summary = Batch { wanted, ..batch(1, SEEDS / 10, Subject::real()) }.run(&|line| println!("{line}"));
@@ -146,11 +162,6 @@ const MOVE_OF_TWO_VOTERS: &str = "seed 1 nodes 6 standby 3 mariadb 1 length 3000
     13000 power-loss n3 15000
     15000 switch-site n4";
 
-/// The nodes lag at the cutover, and the source lags at the revert.
-const IMPORT: &str = "seed 11 nodes 3 length 20000
-    4000 cutover
-    12000 revert";
-
 /// The active site is lost, and restarts behind the cut link after the other has been promoted.
 const LOST_SITE: &str = "seed 1 nodes 6 standby 3 length 45000
     15000 split n1+n2+n3 all 30000
@@ -243,9 +254,6 @@ fn fixed_schedules_catch_rare_mutants() {
         ("kill-hard", CUT_OFF, "I2"),
         ("site-majority-first", SITE_SWITCHOVER, "G2"),
         ("wait-during-site-move", MOVE_OF_TWO_VOTERS, "G3"),
-        ("found-before-final-set", IMPORT, "I2"),
-        ("reopen-after-founding", IMPORT, "I14"),
-        ("revert-before-final-set", IMPORT, "I14"),
         ("promoted-site-votes", LOST_SITE, "G4"),
         ("confirm-site-after-restart", LOST_SITE, "I3"),
         ("other-secret-counts-as-lost", ROTATED_WITHOUT_A_SITE, "I17"),

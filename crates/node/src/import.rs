@@ -1,7 +1,17 @@
-//! The node's part in an import. The agent copies, follows and controls the source, and tells the node its status.
+//! The node's part in an import. The agent copies and follows the source, and tells the node its status.
+//!
+//! The cutover and the revert are procedures behind [`ImportHost`], so the simulator runs them too.
+
+mod cutover;
+mod host;
+mod way_back;
+
+pub use cutover::{cut_over, reopen_after_failed_cutover};
+pub use host::{ImportHost, ImportRule, ImportSource, OwnServer};
+pub use way_back::{WayBack, leader_is_changing, prepare_finish, revert};
 
 use crate::Context;
-use xenon_api::{Code, ImportPhase, ImportStatus, Verification, Warning};
+use xenon_api::{Code, ImportPhase, ImportStatus, Refusal, Verification, Warning};
 use xenon_election::{ImportStage, Message, NodeId};
 use xenon_gtid::Uuid;
 use xenon_plan::disk::Disk;
@@ -22,6 +32,16 @@ pub struct ImportView {
     pub relay: Option<SourceAddress>,
     /// The other members with data.
     pub members: Vec<NodeId>,
+}
+
+/// Continues whatever an earlier agent or leader has left undone. The driver calls it periodically, between commands.
+pub async fn take_turn(host: &mut impl ImportHost, view: &ImportView) -> Result<(), Refusal> {
+    reopen_after_failed_cutover(host).await?;
+    way_back::lead(host, view).await
+}
+
+fn source_of(host: &impl ImportHost) -> SourceAddress {
+    host.plan().source.address()
 }
 
 pub(crate) fn view(cx: &Context) -> ImportView {

@@ -19,7 +19,7 @@ mod fencing;
 mod flow;
 mod formation;
 mod host;
-mod import;
+pub mod import;
 mod leases;
 mod losses;
 mod maintenance;

@@ -1,47 +1,54 @@
-//! M1 to M6: the source of an import, and the steps of `crates/agent/src/import`. n1 is the founder.
+//! M1 to M6: the source of an import, its replication, and the operator. n1 is the founder.
 //!
-//! The real nodes found the cluster and keep its stage, and the real `xenon_plan::import` judges the positions.
+//! The cutover and the revert are the real ones of `xenon_node::import`.
+
+mod host;
 
 use super::World;
 use super::queue::{Event, MS, SECOND, Us};
-use crate::mutants::Mutant;
 use crate::mysqld::{Tx, Waiter, mariadb};
+use host::Task;
+use std::collections::BTreeMap;
 use xenon_api::{ImportPhase, ImportStatus};
-use xenon_election::{ImportStage, Request};
-use xenon_gtid::{Gtid, GtidSet, Uuid};
-use xenon_node::{ImportView, Input};
-use xenon_plan::import::{SourceState, check_final, may_take_over};
+use xenon_election::{ImportStage, NodeId};
+use xenon_gtid::{Gtid, Uuid};
+use xenon_node::ImportView;
+use xenon_plan::import::SourceState;
+use xenon_plan::observation::SourceAddress;
 
 const FOUNDER: usize = 0;
 const CLUSTER: Uuid = Uuid::from_bytes([0xc1; 16]);
 const SOURCE_UUID: Uuid = Uuid::from_bytes([0x50; 16]);
 /// An index that no node has, from which a MariaDB source gets its identity.
 const SOURCE_INDEX: usize = 90;
-const TURN_INTERVAL: Us = 20 * MS;
-/// The limit for each wait during which clients cannot write.
-const STEP_TIMEOUT: Us = 2 * SECOND;
+/// Each call of an agent takes this long.
+const STEP_INTERVAL: Us = 10 * MS;
+/// The operator repeats a failed cutover after this.
+const RETRY_INTERVAL: Us = 3 * SECOND;
 
 /// The source, and the progress of the agents.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Import {
     /// The transactions that the source's own clients have committed.
     written: Vec<Tx>,
     source: SourceState,
-    /// The source has been opened by a revert.
-    is_handed_back: bool,
+    /// The operator has begun a revert. The source's clients do not return afterwards.
+    is_reverting: bool,
     /// The founder has saved that it may have closed the source.
     closes_source: bool,
-    /// The step that an agent is waiting in. It ends with that agent.
-    step: Option<Step>,
-    wants_cutover: bool,
+    tasks: BTreeMap<usize, Task>,
+    cutover_at: Option<Us>,
     wants_revert: bool,
 }
 
-#[derive(Debug, Clone, Copy)]
-struct Step {
-    at: usize,
-    agent: u64,
-    until: Us,
+enum Command {
+    CutOver,
+    Revert,
+}
+
+fn address_of(node: &NodeId) -> SourceAddress {
+    let host = node.as_str().split(':').next().unwrap_or_default();
+    SourceAddress { host: host.to_owned(), port: 3306 }
 }
 
 impl Import {
@@ -78,7 +85,7 @@ impl World {
 
     /// Runs `xenoncli import cutover`, and repeats it until it succeeds.
     pub(crate) fn ask_cutover(&mut self) {
-        self.import.iter_mut().for_each(|import| import.wants_cutover = true);
+        self.import.iter_mut().for_each(|import| import.cutover_at = Some(self.now));
     }
 
     /// Runs `xenoncli import revert` once.
@@ -102,30 +109,48 @@ impl World {
     }
 
     pub(crate) fn on_import(&mut self) {
-        self.enqueue(TURN_INTERVAL, Event::Import);
+        self.enqueue(STEP_INTERVAL, Event::Import);
         let Some(mut import) = self.import.take() else { return };
-        let is_gone =
-            |step: &Step| self.nodes[step.at].agent.as_ref().is_none_or(|it| it.number != step.agent);
-        import.step = import.step.filter(|step| !is_gone(step));
         self.write_on_source(&mut import);
-        let mut asks = Vec::new();
+        self.replicate_to_source(&mut import);
         for at in 0..self.nodes.len() {
-            let Some(view) = self.import_view(at) else { continue };
-            if view.cluster.is_none() {
+            if self.import_view(at).is_some_and(|view| view.cluster.is_none()) {
                 self.follow_source(&import, at);
             }
-            let ask = match view.leads_in {
-                Some(_) if view.is_settled => self.keep_way_back(&mut import, at, &view),
-                _ if at == FOUNDER => self.cut_over(&mut import, &view),
-                _ => None,
-            };
-            asks.extend(ask.map(|ask| (at, ask)));
         }
         self.import = Some(import);
-        for (at, ask) in asks {
-            let agent = self.nodes[at].agents;
-            self.on_input(at, agent, Input::Import(Box::new(ask)));
+        for at in 0..self.nodes.len() {
+            self.advance_import_task(at);
         }
+    }
+
+    fn import_mut(&mut self) -> &mut Import {
+        self.import.get_or_insert_default()
+    }
+
+    fn advance_import_task(&mut self, at: usize) {
+        let Some(agent) = self.nodes[at].agent.as_ref().filter(|agent| agent.is_idle()) else { return };
+        let number = agent.number;
+        let running = self.import_mut().tasks.remove(&at).filter(|task| task.agent == number);
+        let mut task = running.unwrap_or_else(|| Task::start(self, at));
+        task.advance(self, at);
+        self.import_mut().tasks.insert(at, task);
+    }
+
+    /// Returns the command that the operator now sends to this node.
+    fn take_import_command(&mut self, at: usize) -> Option<Command> {
+        let view = self.import_view(at)?;
+        let import = self.import.as_mut()?;
+        if at == FOUNDER && view.cluster.is_none() && import.cutover_at.is_some_and(|due| due <= self.now) {
+            import.cutover_at = Some(self.now + RETRY_INTERVAL);
+            return Some(Command::CutOver);
+        }
+        if view.is_settled && import.wants_revert {
+            import.wants_revert = false;
+            import.is_reverting = true;
+            return Some(Command::Revert);
+        }
+        None
     }
 
     /// Returns the view of an agent that is ready for a request.
@@ -135,7 +160,7 @@ impl World {
     }
 
     fn write_on_source(&mut self, import: &mut Import) {
-        if import.source.is_closed || import.is_handed_back || !self.rng.percent(30) {
+        if import.source.is_closed || import.is_reverting || !self.rng.percent(30) {
             return;
         }
         self.contents += 1;
@@ -150,7 +175,7 @@ impl World {
     /// M1: applies some of the source's transactions. The nodes lag by different amounts.
     fn follow_source(&mut self, import: &Import, at: usize) {
         let server = &self.nodes[at].mysqld;
-        if !server.accepts_agent() || !server.makes_progress() || server.disk_full || !self.rng.percent(10) {
+        if !server.accepts_agent() || !server.makes_progress() || server.disk_full || !self.rng.percent(5) {
             return;
         }
         for tx in import.written.iter().skip(self.nodes[at].mysqld.binlog.len()) {
@@ -159,103 +184,19 @@ impl World {
         }
     }
 
-    /// M2 to M4: takes the founder's next step.
-    fn cut_over(&mut self, import: &mut Import, view: &ImportView) -> Option<Request> {
-        let Some(step) = import.step.filter(|step| step.at == FOUNDER) else {
-            let reopens_always = self.setup.mutant == Some(Mutant::ReopenAfterFounding);
-            if import.closes_source && (view.cluster.is_none() || reopens_always) {
-                import.closes_source = false;
-                self.open_source(import);
-            } else if import.wants_cutover && view.cluster.is_none() && self.rng.percent(5) {
-                import.closes_source = true;
-                import.source.is_closed = true;
-                import.step = Some(self.step_of(FOUNDER));
-                self.log_event(FOUNDER, "import", || "closes the source".to_owned());
-            }
-            return None;
-        };
-        if view.cluster.is_some() || self.now > step.until {
-            import.step = None;
-            return None;
-        }
-        let mut positions = Vec::new();
-        for (at, node) in self.nodes.iter().enumerate() {
-            let answers =
-                self.import_view(at).is_some() && node.mysqld.accepts_agent() && self.reaches(FOUNDER, at);
-            positions.push(answers.then(|| (node.id.to_string(), node.mysqld.executed.clone()))?);
-        }
-        let is_final = check_final(&import.source.executed, &positions, &import.source).is_ok();
-        if !is_final && self.setup.mutant != Some(Mutant::FoundBeforeFinalSet) {
-            return None;
-        }
-        let mut voters: Vec<_> = self.nodes.iter().map(|node| node.id.clone()).collect();
-        let joining =
-            voters.split_off(if self.schedule.mariadb { voters.len().min(3) } else { voters.len() });
-        Some(Request::CutOver { cluster: CLUSTER, voters, joining })
-    }
-
-    fn step_of(&self, at: usize) -> Step {
-        Step { at, agent: self.nodes[at].agents, until: self.now + STEP_TIMEOUT }
-    }
-
-    /// M5, M6: takes the leader's next step.
-    fn keep_way_back(&mut self, import: &mut Import, at: usize, view: &ImportView) -> Option<Request> {
-        if !self.nodes[at].mysqld.accepts_agent() {
-            return None;
-        }
-        self.replicate_to_source(import, at);
-        let next = match view.stage? {
-            ImportStage::CutOver => {
-                import.step = None;
-                std::mem::take(&mut import.wants_revert).then_some(ImportStage::Closing)?
-            }
-            ImportStage::Closing => self.decide_revert(import, at)?,
-            ImportStage::Reverting => {
-                if !import.is_handed_back && !self.is_source_complete(import, at) {
-                    return None;
-                }
-                import.is_handed_back = true;
-                self.open_source(import);
-                ImportStage::Reverted
-            }
-            ImportStage::Reverted => return None,
-        };
-        Some(Request::Import(Some(next)))
-    }
-
-    /// The source replicates through a relay (G6), so it gets what a second server has executed.
-    fn replicate_to_source(&mut self, import: &mut Import, leader: usize) {
-        if import.is_handed_back || !self.rng.percent(10) {
-            return;
-        }
-        let executed: &GtidSet = &self.nodes[leader].mysqld.executed;
-        for relay in self.nodes.iter().filter(|node| node.at != leader) {
-            import.source.executed.union_with(&relay.mysqld.executed.intersect(executed));
+    /// M5: the source applies what the server of its channel has executed, with a varying lag.
+    fn replicate_to_source(&mut self, import: &mut Import) {
+        let Some(channel) = &import.source.channel else { return };
+        let Some(node) = self.nodes.iter().find(|node| address_of(&node.id) == channel.from) else { return };
+        if node.mysqld.makes_progress() && self.rng.percent(5) {
+            import.source.executed.union_with(&node.mysqld.executed);
         }
     }
 
-    fn decide_revert(&mut self, import: &mut Import, at: usize) -> Option<ImportStage> {
-        let step = import.step.filter(|step| step.at == at).unwrap_or_else(|| self.step_of(at));
-        import.step = Some(step);
-        let server = &mut self.nodes[at].mysqld;
-        if self.now > step.until {
-            return Some(ImportStage::CutOver);
-        }
-        if !server.super_read_only && !server.has_pending_writes() {
-            server.read_only = true;
-            server.super_read_only = true;
-        }
-        (server.super_read_only && self.is_source_complete(import, at)).then_some(ImportStage::Reverting)
-    }
-
-    fn is_source_complete(&self, import: &Import, at: usize) -> bool {
-        self.setup.mutant == Some(Mutant::RevertBeforeFinalSet)
-            || may_take_over(&import.source, &self.nodes[at].mysqld.executed)
-    }
-
-    fn open_source(&mut self, import: &mut Import) {
-        import.source.is_closed = false;
+    fn open_source(&mut self) {
+        self.import_mut().source.is_closed = false;
         self.log.write(self.now, "-", "import", || "the source accepts writes".to_owned());
-        self.check_source_opens(&import.source.executed);
+        let executed = self.import_mut().source.executed.clone();
+        self.check_source_opens(&executed);
     }
 }

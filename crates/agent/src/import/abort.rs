@@ -10,6 +10,7 @@ use std::time::Duration;
 use xenon_api::{EventKind, ImportRequest, Refusal, Request};
 use xenon_election::ImportStage;
 use xenon_gtid::Uuid;
+use xenon_node::import::reopen_after_failed_cutover;
 
 /// Removing an incomplete copy can take long.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -18,7 +19,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) async fn abort(cx: &Context, slot: &mut Option<Import>) -> Result<String, Refusal> {
     let Some(import) = slot.as_mut() else { return Err(no_import(cx)) };
     require_no_cluster(cx).await?;
-    import.reopen_after_failed_cutover(cx).await?;
+    reopen_after_failed_cutover(&mut import.host(cx)).await?;
     let plan = import.record.plan.clone();
     let source = import.source.clone();
     let request = ImportRequest::Leave { id: plan.id };
@@ -77,7 +78,7 @@ pub(super) async fn leave(cx: &Context, slot: &mut Option<Import>, id: Uuid) -> 
     let Some(import) = slot.as_mut().filter(|import| import.record.plan.id == id) else {
         return Ok("this node takes no part".to_owned());
     };
-    import.reopen_after_failed_cutover(cx).await?;
+    reopen_after_failed_cutover(&mut import.host(cx)).await?;
     import.follower.cancel().await;
     let server = cx.mysql_client.observe(TIMEOUT).await.map_err(local_failure)?;
     if !import.record.is_copied && server.executed.without_uuid(&server.server_uuid).is_empty() {

@@ -5,14 +5,14 @@
 
 mod abort;
 mod check;
-mod cutover;
+mod finish;
 mod follow;
+mod host;
 mod record;
 mod rehearsal;
 mod source;
 mod start;
 mod verify;
-mod way_back;
 
 pub(crate) use start::start_from_file;
 
@@ -27,6 +27,7 @@ use tokio::sync::{Mutex, oneshot, watch};
 use xenon_api::{EventKind, ImportPhase, ImportRequest, ImportStatus, Refusal, Reply, Request, Response};
 use xenon_election::{ImportStage, NodeId, Request as Ask};
 use xenon_node::ImportView;
+use xenon_node::import::{WayBack, cut_over, revert};
 use xenon_plan::SqlError;
 
 const TURN_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,7 +49,7 @@ struct Import {
     record: Record,
     source: Source,
     follower: follow::Follower,
-    leader: way_back::Leader,
+    leader: WayBack,
     /// The stage at the last turn.
     stage: Option<ImportStage>,
     problem: Option<String>,
@@ -79,7 +80,7 @@ impl Import {
             source: Source::new(&record.plan.source),
             record,
             follower: follow::Follower::default(),
-            leader: way_back::Leader::default(),
+            leader: WayBack::default(),
             stage: None,
             problem: None,
         }
@@ -125,12 +126,14 @@ impl Import {
     }
 
     async fn take_turn(&mut self, cx: &Arc<Context>, view: &ImportView) -> Result<(), Refusal> {
-        if view.cluster.is_none() {
-            self.reopen_after_failed_cutover(cx).await?;
-            return self.copy_or_follow(cx).await;
+        if view.cluster.is_some() {
+            self.update(cx, |record| record.is_copied = true).await?;
         }
-        self.update(cx, |record| (record.closes_source, record.is_copied) = (false, true)).await?;
-        self.lead(cx, view).await
+        xenon_node::import::take_turn(&mut self.host(cx), view).await?;
+        if view.cluster.is_none() {
+            self.copy_or_follow(cx).await?;
+        }
+        Ok(())
     }
 
     fn report(&mut self, cx: &Context, problem: Option<String>) {
@@ -217,14 +220,14 @@ async fn change(
         (R::Join { plan, may_begin }, _) => start::join(cx, slot, *plan, may_begin).await?,
         (R::Leave { id }, _) => abort::leave(cx, slot, id).await?,
         (R::Abort, Some(_)) => abort::abort(cx, slot).await?,
-        (R::Finish, import) => way_back::finish(cx, import).await?,
+        (R::Finish, import) => finish::finish(cx, import).await?,
         (R::Verify, Some(import)) => import.begin_verification(cx).await?,
         (R::Reach { id, set, is_final }, Some(import)) if id == import.record.plan.id => {
             return Ok(Response::ImportPosition { executed: import.reach(cx, &set, is_final).await? });
         }
         (R::Resume, Some(import)) => import.follower.resume(),
-        (R::CutOver { dry_run }, Some(import)) => import.cut_over(cx, dry_run).await?,
-        (R::Revert, Some(import)) => import.revert(cx).await?,
+        (R::CutOver { dry_run }, Some(import)) => cut_over(&mut import.host(cx), dry_run).await?,
+        (R::Revert, Some(import)) => revert(&mut import.host(cx)).await?,
         _ => return Err(no_import(cx)),
     };
     Ok(Response::Done { message, target: None })

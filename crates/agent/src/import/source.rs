@@ -62,11 +62,6 @@ impl Source {
         self.client.writers(TIMEOUT).await.map_err(|error| self.failure(error))
     }
 
-    /// M5: returns whether a source with `read_only` also has the other settings of [`Source::close`].
-    pub(super) async fn is_fully_closed(&self) -> Result<bool, Refusal> {
-        self.control().await?.is_fully_closed().await.map_err(|error| self.failure(error))
-    }
-
     pub(super) async fn control(&self) -> Result<Control, Refusal> {
         self.client.control(TIMEOUT).await.map_err(|error| self.failure(error))
     }

@@ -3,7 +3,7 @@
 use super::check::{self, CHECK_TIMEOUT, Checked, require_none};
 use super::record::Record;
 use super::source::Source;
-use super::{Import, TIMEOUT, answer, ask_node, ask_others, no_import};
+use super::{Import, answer, ask_node, ask_others, no_import};
 use crate::io::Context;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -161,12 +161,4 @@ async fn begin(cx: &Context, plan: ImportPlan) -> Result<Import, Refusal> {
     import.record.save(cx.meta_dir()).await?;
     cx.events.push(EventKind::Job, format!("import: this node imports from {}", import.source));
     Ok(import)
-}
-
-impl Import {
-    /// Sends the plan to nodes that take part already.
-    pub(super) async fn share_plan(&self, cx: &Context, nodes: &[NodeId]) -> Result<(), Refusal> {
-        let request = ImportRequest::Join { plan: Box::new(self.record.plan.clone()), may_begin: false };
-        ask_others(cx, nodes, request, TIMEOUT).await.into_iter().try_for_each(|(_, answer)| answer.map(drop))
-    }
 }
