@@ -31,6 +31,8 @@ pub(crate) async fn move_in_and_back(server: Server) -> Result<()> {
     NODES[2].expect(&setup, 0, "all members import the source").await?;
     let administrator = administrator(NODES[0]).await?;
     let cluster = Cluster { server, release: Release::First, hosts: NODES.to_vec(), administrator };
+    // The repeated command waits for the copies.
+    NODES[0].expect("xenoncli import start --from old.cnf", 0, "").await?;
     let verify = async || NODES[1].expect("xenoncli import verify", 0, "").await;
     cluster.eventually(SETTLES, "the copies are equal", verify).await?;
 
