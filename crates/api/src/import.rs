@@ -2,6 +2,7 @@
 
 use crate::SourceLogin;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::import::{Obstacle, Risk};
@@ -100,6 +101,9 @@ pub struct ImportPlan {
     pub source: SourceLogin,
     /// The only node that may close the source and found the cluster.
     pub founder: NodeId,
+    /// The user and host of the founder's own accounts, if it began empty. A node with the same ones copies from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub founder_accounts: Option<BTreeSet<(String, String)>>,
     /// The nodes with data, including the founder.
     pub nodes: Vec<NodeId>,
     /// The nodes that vote from the start.
@@ -190,6 +194,10 @@ pub struct ImportStatus {
     pub nodes: Vec<NodeId>,
     /// The phase.
     pub phase: ImportPhase,
+    /// The node from which this one copies, if that is not the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub donor: Option<NodeId>,
     /// The bytes that the running copy has loaded.
     pub bytes_done: u64,
     /// The expected size of the copy. It is corrected after each table.

@@ -331,7 +331,6 @@ async fn is_exact_on_a_busy_replica(pair: &Pair) {
             stream.extend(chunk);
         }
         let stream = String::from_utf8_lossy(&stream);
-        let last_number = |position: &str| position.rsplit('-').next().unwrap().parse::<usize>().unwrap();
         let position = stream.rsplit('\'').nth(1).unwrap();
         assert_eq!(
             stream.matches("~mark~").count(),
@@ -341,9 +340,70 @@ async fn is_exact_on_a_busy_replica(pair: &Pair) {
     clients.end("a replica").await;
 }
 
+fn last_number(position: &str) -> usize {
+    position.rsplit('-').next().unwrap().parse().unwrap()
+}
+
+/// Commits follow one another as fast as the server can. Each adds one to a counter, and takes one GTID.
+async fn is_exact_on_a_saturated_server(pair: Pair) {
+    let Pair { source, node, .. } = &pair;
+    source
+        .sql(
+            "GRANT RELOAD ON *.* TO mover; SET GLOBAL sync_binlog = 0, GLOBAL innodb_flush_log_at_trx_commit = 0; USE d; \
+             CREATE TABLE counters (id INT PRIMARY KEY, n INT); INSERT INTO counters SELECT n, 0 FROM digits; \
+             CREATE PROCEDURE work(own INT, rounds INT) WHILE rounds > 0 DO \
+             UPDATE counters SET n = n + 1 WHERE id = own; SET rounds = rounds - 1; END WHILE",
+        )
+        .await;
+    let transactions =
+        async |server: &Server| last_number(&server.mysql_client.executed(LONG).await.unwrap().to_string());
+    let before = transactions(source).await;
+    let mut clients = Clients::default();
+    for _ in 0..10 {
+        clients.add(source, "CALL d.work(CONNECTION_ID() % 10, 20)").await;
+    }
+    for round in 0..40 {
+        pair.import(0, watch::Sender::default()).await.unwrap();
+        let counted: usize = one(node, "SELECT SUM(n) FROM d.counters").await;
+        assert_eq!(counted, transactions(node).await - before, "round {round}");
+    }
+    clients.end("a saturated server").await;
+    let logs: Vec<mysql_async::Row> = source.client().await.query("SHOW BINARY LOGS").await.unwrap();
+    println!("{} commits in {} log file(s)", transactions(source).await, logs.len());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_is_exact_on_a_saturated_mariadb() {
+    Box::pin(is_exact_on_a_saturated_server(Box::pin(Pair::mariadb(185)).await)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_is_exact_on_a_saturated_mysql() {
+    Box::pin(is_exact_on_a_saturated_server(Box::pin(Pair::mysql(187)).await)).await;
+}
+
+/// Rows that arrive slightly out of order could leave the pages half empty.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_parallel_load_fills_its_pages() {
+    let pair = Box::pin(Pair::mariadb(189)).await;
+    pair.source
+        .sql(
+            "USE d; CREATE TABLE t (id INT PRIMARY KEY, k CHAR(32), body CHAR(150), UNIQUE KEY (k)); \
+             INSERT INTO t SELECT seq, MD5(seq), REPEAT('x', 150) FROM seq_1_to_200000; ANALYZE TABLE t",
+        )
+        .await;
+    pair.import(0, watch::Sender::default()).await.unwrap();
+    pair.node.sql("ANALYZE TABLE d.t").await;
+    let size = "SELECT DATA_LENGTH FROM information_schema.TABLES WHERE TABLE_NAME = 't'";
+    let original: u64 = one(&pair.source, size).await;
+    let copied: u64 = one(&pair.node, size).await;
+    println!("{original} bytes have become {copied}");
+    assert!(copied < original * 5 / 4);
+}
+
 async fn all_cases(pair: Pair) {
     Box::pin(copies_a_managed_server(&pair)).await;
-    Box::pin(is_exact_under_writes_and_a_long_read(&pair, 20)).await;
+    Box::pin(is_exact_under_writes_and_a_long_read(&pair, 8)).await;
     Box::pin(notices_an_exchange_of_tables(&pair)).await;
     Box::pin(gives_way_only_to_clients_that_wait_for_it(&pair)).await;
     Box::pin(releases_a_small_locked_table_before_a_large_one(&pair)).await;

@@ -75,6 +75,7 @@ impl World {
             lag_s: None,
             problem: None,
             is_stopped: false,
+            donor: None,
             divergence: None,
             has_way_back: true,
             is_source_current: true,

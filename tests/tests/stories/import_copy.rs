@@ -3,13 +3,17 @@
 use anyhow::{Context, Result, ensure};
 use std::time::SystemTime;
 use xenon_api::ImportStatus;
-use xenon_testkit::Flavor;
-use xenon_tests::import::Import;
+use xenon_testkit::{Account, Flavor, random_text};
+use xenon_tests::import::{Import, login_file};
 use xenon_tests::sites::RECOVERS;
-use xenon_tests::{HEALS, create_on_hosts, options_of, wait_for_success, xenoncli};
+use xenon_tests::{HEALS, create_on_hosts, options_of, spawn_xenoncli, wait_for_success, xenoncli};
 
-fn into_one_node(flavor: Flavor, story: impl AsyncFnOnce(&Import) -> Result<()> + Send) -> Result<()> {
-    let options = options_of(flavor, 1)?;
+fn importing(
+    flavor: Flavor,
+    nodes: usize,
+    story: impl AsyncFnOnce(&Import) -> Result<()> + Send,
+) -> Result<()> {
+    let options = options_of(flavor, nodes)?;
     let base = options.base.clone();
     create_on_hosts(options, async |cluster| {
         let import = Import::begin(cluster, &base, &[]).await?;
@@ -65,17 +69,64 @@ async fn stops_on_permanent_errors(import: &Import) -> Result<()> {
 
 #[test]
 fn nightly_mariadb_stops_on_permanent_errors() -> Result<()> {
-    into_one_node(Flavor::MariaDb, stops_on_permanent_errors)
+    importing(Flavor::MariaDb, 1, stops_on_permanent_errors)
 }
 
 #[test]
 fn nightly_mysql_stops_on_permanent_errors() -> Result<()> {
-    into_one_node(Flavor::MySql, stops_on_permanent_errors)
+    importing(Flavor::MySql, 1, stops_on_permanent_errors)
+}
+
+/// Imports with a new account, and returns how often the source has sent a large table.
+async fn count_copies(import: &Import, is_known_on_nodes: bool) -> Result<u64> {
+    const TABLE_BYTES: u64 = 40_000_000;
+    let mut source = import.source_admin().await?;
+    let account = Account { user: "mover".to_owned(), password: random_text(20) };
+    source.run(&format!("CREATE USER mover IDENTIFIED BY '{}'", account.password), HEALS).await?;
+    source.run("GRANT ALL ON *.* TO mover", HEALS).await?;
+    import.log_in_as(&account)?;
+    if is_known_on_nodes {
+        for node in 0..import.cluster.nodes().len() {
+            let mut node = import.cluster.admin(node).await?;
+            node.run("SET sql_log_bin = 0", HEALS).await?;
+            node.run("CREATE USER mover IDENTIFIED BY 'another password'", HEALS).await?;
+        }
+    }
+    source.run("CREATE TABLE app.bulk (id INT PRIMARY KEY, body MEDIUMTEXT)", HEALS).await?;
+    for id in 0..100 {
+        source
+            .run(&format!("INSERT INTO app.bulk VALUES ({id}, REPEAT('x', {}))", TABLE_BYTES / 100), HEALS)
+            .await?;
+    }
+    let mut sent = async || source.row::<(String, u64)>("SHOW GLOBAL STATUS LIKE 'Bytes_sent'", HEALS).await;
+    let before = sent().await?.1;
+    import.run_from_source("start", &["--accept", "mover", "--no-wait"])?;
+    import.wait_until_following().await?;
+    let bytes = sent().await?.1 - before;
+    println!("the source has sent {bytes} bytes");
+    xenoncli(&import.cluster, 0, &["import", "verify"])?;
+    Ok(bytes / TABLE_BYTES)
+}
+
+#[test]
+fn nightly_three_nodes_read_the_source_once() -> Result<()> {
+    importing(Flavor::MySql, 3, async |import| {
+        ensure!(count_copies(import, false).await? == 1);
+        Ok(())
+    })
+}
+
+#[test]
+fn nightly_a_node_reads_the_source_if_the_first_refuses_it() -> Result<()> {
+    importing(Flavor::MariaDb, 2, async |import| {
+        ensure!(count_copies(import, true).await? == 2);
+        Ok(())
+    })
 }
 
 #[test]
 fn nightly_spares_a_distant_source_with_many_tables_and_accounts() -> Result<()> {
-    into_one_node(Flavor::MariaDb, async |import| {
+    importing(Flavor::MariaDb, 1, async |import| {
         let mut source = import.source_admin().await?;
         source.run("CREATE DATABASE many", HEALS).await?;
         for n in 0..5_000 {
@@ -90,7 +141,11 @@ fn nightly_spares_a_distant_source_with_many_tables_and_accounts() -> Result<()>
         });
 
         let begun = SystemTime::now();
-        import.run_from_source("start", &["--no-wait"])?;
+        // The rehearsal of so many tables may outlast the usual limit of a command.
+        let login = login_file(&import.cluster).display().to_string();
+        let mut start =
+            spawn_xenoncli(&import.cluster, 0, &["import", "start", "--no-wait", "--from", &login])?;
+        ensure!(start.wait().await?.success(), "the import is refused");
         import.wait_for(0, "copies", |it| it.bytes_done > 0).await?;
         source.run("SET lock_wait_timeout = 2", HEALS).await?;
         source.run("TRUNCATE many.t999", HEALS).await?;

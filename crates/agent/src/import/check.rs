@@ -31,6 +31,8 @@ pub(super) struct Checked {
     /// The login, with the choice of TLS made.
     pub(super) login: SourceLogin,
     pub(super) nodes: Vec<Candidate>,
+    /// The facts of this node's server.
+    pub(super) own_facts: ImportFacts,
 }
 
 /// Returns the named nodes and this one, or those of `raft.members`.
@@ -70,13 +72,12 @@ pub(super) async fn all(
     check.obstacles = attributed(&found);
     check.option_lines.sort();
     check.option_lines.dedup();
-    Box::pin(super::rehearsal::rehearse(cx, &login, &own_facts, &mut check)).await;
     if ids.len() == 1 {
         check
             .notes
             .push("the cluster will have only this node; name the others to import into them too".to_owned());
     }
-    Ok(Checked { check, login, nodes })
+    Ok(Checked { check, login, nodes, own_facts })
 }
 
 /// Lists each obstacle once, and names its node unless all nodes have it.

@@ -1,5 +1,6 @@
 //! M1: copies the source, follows it, and compares the tables, while the node has no cluster.
 
+use super::donor::Donor;
 use super::rehearsal::cause_of;
 use super::source::Source;
 use super::verify::verify;
@@ -48,6 +49,8 @@ pub(super) struct Follower {
     last_pause: Duration,
     /// The position that the source had rejected before the last restart of the channel.
     rejected_at: Option<GtidSet>,
+    /// The number of failed copies from the founder.
+    pub(super) donor_failures: u32,
     held_until: Option<Instant>,
     /// The channel has an outdated login.
     must_reconnect: bool,
@@ -117,7 +120,7 @@ impl Import {
         }
         if !self.follower.is_busy() && is_due(self.follower.retry_at) {
             cx.mysql_client.observe(TIMEOUT).await.map_err(local_failure)?;
-            self.begin_copy(cx);
+            self.begin_copy(cx).await?;
         }
         // The failure stays visible until the next attempt has loaded something.
         self.follower.failure.clone().filter(|_| self.follower.progress().done == 0).map_or(Ok(()), Err)
@@ -138,7 +141,14 @@ impl Import {
         Err(reason)
     }
 
-    fn begin_copy(&mut self, cx: &Arc<Context>) {
+    async fn begin_copy(&mut self, cx: &Arc<Context>) -> Result<(), Refusal> {
+        let mut donor = None;
+        if let Some(founder) = self.donor() {
+            donor = Donor::when_ready(cx, founder, &self.record.plan.source).await?;
+            if donor.is_none() {
+                return Ok(());
+            }
+        }
         let options = ImportCopy {
             kept_accounts: self.record.kept_accounts.clone(),
             throttle_mib_s: self.record.plan.throttle_mib_s,
@@ -148,8 +158,9 @@ impl Import {
         let source = self.source.clone();
         self.follower.job.spawn(async move {
             let began = Instant::now();
-            Outcome::Copied(Box::pin(copy(&cx, &source, options)).await, began.elapsed())
+            Outcome::Copied(Box::pin(copy(&cx, &source, donor, options)).await, began.elapsed())
         });
+        Ok(())
     }
 
     async fn on_outcome(&mut self, cx: &Context, outcome: Outcome) -> Result<(), Refusal> {
@@ -159,6 +170,19 @@ impl Import {
                 let text = format!("import: the copy is complete and verified, after {} s", took.as_secs());
                 cx.events.push(EventKind::Job, text);
                 self.update(cx, |record| (record.is_copied, record.notes) = (true, notes)).await
+            }
+            Outcome::Copied(Err(error), _) if self.donor().is_some() => {
+                self.follower.progress.send_replace(ImportProgress::default());
+                self.follower.donor_failures += 1;
+                self.follower.retry_at = Some(Instant::now() + COPY_PAUSE_MIN);
+                let cause = error.downcast_ref().map_or_else(|| format!("{error:#}"), cause_of);
+                let next = if self.donor().is_some() { "tries again" } else { "reads the source instead" };
+                let founder = &self.record.plan.founder;
+                cx.events.push(
+                    EventKind::Warning,
+                    format!("import: the copy from {founder} has failed, so this node {next}: {cause}"),
+                );
+                Ok(())
             }
             Outcome::Copied(Err(error), took) => {
                 // The pause also holds if a stop cannot be saved.
@@ -323,11 +347,19 @@ fn missing_logs(source: &Source, channel: &Replication) -> Refusal {
     )
 }
 
-async fn copy(cx: &Context, source: &Source, options: ImportCopy) -> Result<Vec<String>> {
+async fn copy(
+    cx: &Context,
+    source: &Source,
+    donor: Option<Donor>,
+    options: ImportCopy,
+) -> Result<Vec<String>> {
     let server = cx.mysql_client.observe(TIMEOUT).await?;
     // The position is set last, so an earlier attempt has succeeded if the server has another server's GTIDs.
     if !server.executed.without_uuid(&server.server_uuid).is_empty() {
         return Ok(Vec::new());
+    }
+    if let Some(donor) = donor {
+        return Box::pin(donor.copy(cx, options)).await;
     }
     if let Err(refusal) = source.state().await {
         bail!("{}", refusal.what);

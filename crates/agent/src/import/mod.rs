@@ -5,6 +5,7 @@
 
 mod abort;
 mod check;
+mod donor;
 mod finish;
 mod follow;
 mod host;
@@ -101,6 +102,7 @@ impl Import {
             source: self.source.to_string(),
             nodes: plan.nodes.clone(),
             phase,
+            donor: self.donor().cloned(),
             bytes_done: self.follower.progress().done,
             bytes_total: self.follower.progress().total.unwrap_or(plan.row_bytes),
             lag_s: self.follower.lag_s.filter(|_| phase == ImportPhase::Following),
@@ -192,9 +194,10 @@ pub(crate) async fn answer(cx: Arc<Context>, request: ImportRequest, who: String
         cx.events.push(EventKind::Config, format!("{} was requested by {who}", request.name()));
     }
     let result = match request {
-        R::Check { source, nodes, accept } => {
-            check::all(&cx, source, nodes, &accept).await.map(|it| checked(it.check))
-        }
+        R::Check { source, nodes, accept } => match check::all(&cx, source, nodes, &accept).await {
+            Ok(found) => Ok(checked(Box::pin(rehearsal::rehearse(&cx, found)).await)),
+            Err(refusal) => Err(refusal),
+        },
         R::CheckNode { source } => check::this_node(&cx, &source).await.map(|(check, _)| checked(check)),
         request => {
             let mut slot = cx.importer.import.lock().await;

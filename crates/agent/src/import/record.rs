@@ -17,6 +17,9 @@ pub(super) struct Record {
     pub(super) plan: ImportPlan,
     /// The accounts that the server had before the import.
     pub(super) kept_accounts: BTreeSet<AccountName>,
+    /// The node copies from the founder instead of the source.
+    #[serde(default)]
+    pub(super) copies_from_founder: bool,
     /// The server has a whole copy.
     pub(super) is_copied: bool,
     /// M4: this node, the founder, may have closed the source.
@@ -35,6 +38,7 @@ impl Record {
             format: FORMAT,
             plan,
             kept_accounts,
+            copies_from_founder: false,
             is_copied,
             closes_source: false,
             verification: None,

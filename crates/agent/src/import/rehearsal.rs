@@ -1,14 +1,17 @@
 //! The part of a check that tries the copy instead of judging facts. It runs on the addressed node only.
+//!
+//! `xenoncli import start` requests a check first, so the start itself does not rehearse again.
 
 use super::TIMEOUT;
+use super::check::Checked;
 use super::source::Source;
 use crate::io::Context;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use xenon_api::{ImportCheck, SourceLogin};
+use xenon_api::ImportCheck;
 use xenon_backup::{CopyError, LockedTable, locked_tables, rehearse_definitions, rehearse_snapshot};
 use xenon_plan::SqlError;
-use xenon_plan::import::{Assessment, ImportFacts};
+use xenon_plan::import::Assessment;
 
 /// The command waits five minutes for the whole check.
 const DEFINITIONS_LIMIT: Duration = Duration::from_secs(150);
@@ -20,15 +23,16 @@ const ASSUMED_MIB_S: u64 = 10;
 /// All rehearsals of a node use the same directory.
 static TURN: Semaphore = Semaphore::const_new(1);
 
-/// Adds the obstacles and notes of a rehearsal to `check`. `node` describes this node's server.
-pub(super) async fn rehearse(cx: &Context, login: &SourceLogin, node: &ImportFacts, check: &mut ImportCheck) {
-    let source = Source::new(login);
+/// Adds the obstacles and notes of a rehearsal to a check.
+pub(super) async fn rehearse(cx: &Context, checked: Checked) -> ImportCheck {
+    let Checked { mut check, login, own_facts: node, .. } = checked;
+    let source = Source::new(&login);
     // Without its privileges, the account sees no databases.
     let is_unreadable = check.databases.is_empty() && !check.obstacles.is_empty();
     let dialect = source.client.server_dialect(TIMEOUT).await;
     let is_other_family = dialect.is_ok_and(|dialect| dialect.flavor != node.dialect.flavor);
     if is_unreadable || is_other_family || !node.databases.is_empty() {
-        return;
+        return check;
     }
     let _turn = TURN.acquire().await;
     let mysqld = cx.mysqld_options(Some(node.variable("datadir").into()));
@@ -70,6 +74,7 @@ pub(super) async fn rehearse(cx: &Context, login: &SourceLogin, node: &ImportFac
     }
     check.obstacles.extend(found.obstacles);
     check.notes.extend(found.notes);
+    check
 }
 
 /// Describes an error without its advice, which is about the cluster's own servers.

@@ -8,7 +8,7 @@ use crate::io::Context;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use xenon_api::{EventKind, ImportPlan, ImportRequest, Refusal, Reply, SourceLogin};
 use xenon_dialect::Dialect;
 use xenon_election::NodeId;
@@ -37,11 +37,10 @@ pub(crate) async fn start_from_file(cx: &Arc<Context>, path: &Path) -> String {
         Err(error) => return format!("bootstrap.import-from, {}, is not usable: {error}", path.display()),
     };
     let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0, accept: Vec::new() };
-    let began = Instant::now();
     match Box::pin(answer(Arc::clone(cx), request, String::new())).await {
         Reply::Ok(_) => "the import has begun".to_owned(),
         Reply::Refused(refusal) => {
-            tokio::time::sleep(RETRY_PAUSE.max(began.elapsed() * 4)).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
             format!("the import of bootstrap.import-from cannot begin: {refusal}")
         }
     }
@@ -71,7 +70,9 @@ pub(super) async fn start(
             plan_of(cx, checked, throttle_mib_s)
         }
     };
-    join(cx, slot, plan.clone(), true).await?;
+    join(cx, slot, plan, true).await?;
+    // The founder has added its accounts.
+    let plan = &slot.as_ref().ok_or_else(|| no_import(cx))?.record.plan;
     let request = ImportRequest::Join { plan: Box::new(plan.clone()), may_begin: true };
     for (_, answer) in ask_others(cx, &plan.nodes, request, CHECK_TIMEOUT).await {
         answer?;
@@ -91,7 +92,7 @@ fn require_same_nodes(cx: &Context, plan: &ImportPlan, named: Vec<NodeId>) -> Re
     ))
 }
 
-fn plan_of(cx: &Context, Checked { check, login, nodes }: Checked, throttle_mib_s: u32) -> ImportPlan {
+fn plan_of(cx: &Context, Checked { check, login, nodes, .. }: Checked, throttle_mib_s: u32) -> ImportPlan {
     let (witnesses, mut nodes): (Vec<_>, Vec<_>) =
         nodes.into_iter().partition(|node| node.facts.wish.witness);
     nodes.sort_by_key(|node| node.status.id != cx.me);
@@ -107,6 +108,7 @@ fn plan_of(cx: &Context, Checked { check, login, nodes }: Checked, throttle_mib_
         id: Uuid::from_bytes(uuid::Builder::from_random_bytes(rand::random()).into_uuid().into_bytes()),
         source: login,
         founder: cx.me.clone(),
+        founder_accounts: None,
         voters: voters.map(|node| node.status.id.clone()).collect(),
         nodes: nodes.into_iter().map(|node| node.status.id).collect(),
         witnesses: witnesses.into_iter().map(|node| node.status.id).collect(),
@@ -152,7 +154,14 @@ async fn begin(cx: &Context, plan: ImportPlan) -> Result<Import, Refusal> {
     let (check, own) = check::this_node(cx, &plan.source).await?;
     require_none(&check.obstacles)?;
     let kept_accounts = own.accounts.into_iter().map(|account| (account.user, account.host)).collect();
-    let import = Import::new(Record::new(plan, kept_accounts, !own.databases.is_empty()));
+    let mut record = Record::new(plan, kept_accounts, !own.databases.is_empty());
+    if record.plan.founder != cx.me {
+        // Otherwise one of the founder's own accounts would be taken for the source's.
+        record.copies_from_founder = record.plan.founder_accounts.as_ref() == Some(&record.kept_accounts);
+    } else if !record.is_copied {
+        record.plan.founder_accounts = Some(record.kept_accounts.clone());
+    }
+    let import = Import::new(record);
     // M1: from here on the node refuses other clusters.
     cx.importer.publish(Some(&import));
     if ask_node(cx, None).await?.cluster.is_some() {

@@ -250,7 +250,9 @@ impl Checksums {
         }
         differences.extend(others.iter().map(|name| format!("{name}: the source has no such table")));
         "listing the stored programs, views and accounts".clone_into(&mut connection.what);
-        let own = Objects::read(&mut connection, Scope::Application).await?.names;
+        let mut own = Objects::read(&mut connection, Scope::Application).await?.names;
+        // The node may have an account for a host name, and ignore it.
+        own.extend(accounts::names(&mut connection).await?.iter().map(accounts::describe));
         differences.extend(self.objects.difference(&own).map(|name| format!("{name} is missing")));
         Ok(differences)
     }

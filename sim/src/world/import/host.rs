@@ -105,6 +105,7 @@ fn plan_of(world: &World) -> ImportPlan {
         is_controllable: true,
         has_way_back: true,
         tasks: None,
+        founder_accounts: None,
     }
 }
 

@@ -27,6 +27,8 @@ use watch::Watch;
 /// Shorter than the recipient's idle timeout, so that the reason for a failure reaches it.
 const RETRY_FOR: Duration = Duration::from_secs(45);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// An attempt that blocks no writes can search longer for a moment without commits and prepared XA branches.
+const TRY_UNLOCKED_FOR: Duration = Duration::from_secs(3);
 /// `ER_LOCK_WAIT_TIMEOUT`, `ER_LOCK_DEADLOCK`, and `ER_TABLE_DEF_CHANGED`.
 const CONFLICTS: [u16; 3] = [1205, 1213, 1412];
 
@@ -124,7 +126,7 @@ impl DonorSnapshot {
         locked_at: &mut Option<Instant>,
     ) -> Result<Self, Obstacle> {
         let (mut control, connection) = tokio::try_join!(server.connect(), server.connect())?;
-        position::require_no_prepared_xa(&mut control).await?;
+        position::wait_for_prepared_xa(&mut control).await?;
         let is_stalled = scope == Scope::Server && position::is_stalled(&mut control).await?;
         let listed = catalog::in_scope(&mut control, scope).await?;
         let expected = identities(&listed);
@@ -145,8 +147,9 @@ impl DonorSnapshot {
             require_same_tables(&mut control, scope, &expected).await?;
             return Err(obstacle);
         }
-        let begun = position::begin(&mut transaction.connection, &mut control, is_stalled).await?;
+        let limit = if locked.is_empty() { TRY_UNLOCKED_FOR } else { position::TRY_FOR };
         let capture = async {
+            let begun = position::begin(&mut transaction.connection, &mut control, is_stalled, limit).await?;
             let read = async {
                 transaction.hold_definitions().await?;
                 Objects::read(&mut control, scope).await

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use mysql_async::Row;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{Position, insert, last_of_domains, set_of};
 use xenon_mysql::link::text;
@@ -41,7 +41,8 @@ const PROBE: [&str; 5] = [
 const PROBE_SUCCEEDED: u16 = 1242;
 const PROBES: usize = 300;
 /// Tries are much cheaper than attempts, but tables may be locked meanwhile.
-const TRY_FOR: Duration = Duration::from_millis(500);
+pub(super) const TRY_FOR: Duration = Duration::from_millis(500);
+const TRY_INTERVAL: Duration = Duration::from_millis(10);
 
 const AWAITS_ACK: &str =
     "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for semi-sync ACK%'";
@@ -49,14 +50,14 @@ const AWAITS_ACK: &str =
 const RUNNING_DDL: &str = "SELECT 1 FROM performance_schema.metadata_locks \
      WHERE LOCK_TYPE = 'EXCLUSIVE' AND OBJECT_TYPE <> 'USER LEVEL LOCK' LIMIT 1";
 
-/// An open snapshot. The binary log from `since` on must still be checked.
+/// An open snapshot. The binary log after it must still be checked.
 pub(super) enum Begun {
     /// MySQL.
     AtSet { executed: GtidSet, since: Place },
     /// MySQL, while nothing can commit.
     Stalled { executed: GtidSet },
     /// MariaDB, with `gtid_binlog_state` and `gtid_slave_pos` from before the snapshot.
-    AtPlace { place: Place, since: Place, logged: String, applied: String },
+    AtPlace { place: Place, logged: String, applied: String },
 }
 
 /// On MySQL, a commit that waits for an acknowledgement keeps its GTID, but also blocks every other commit.
@@ -71,30 +72,42 @@ pub(super) async fn is_stalled(control: &mut Connection) -> Result<bool, SqlErro
     Ok(!control.rows(sql).await?.is_empty())
 }
 
-pub(super) async fn require_no_prepared_xa(connection: &mut Connection) -> Result<(), Obstacle> {
-    require_empty(&connection.rows(PREPARED).await?, Obstacle::PreparedXa)
+/// Keeps an attempt from locking tables while a branch stays prepared.
+pub(super) async fn wait_for_prepared_xa(connection: &mut Connection) -> Result<(), Obstacle> {
+    let deadline = Instant::now() + TRY_FOR;
+    while !connection.rows(PREPARED).await?.is_empty() {
+        if Instant::now() >= deadline {
+            return Err(Obstacle::PreparedXa);
+        }
+        sleep(TRY_INTERVAL).await;
+    }
+    Ok(())
 }
 
 fn require_empty(rows: &[Row], obstacle: Obstacle) -> Result<(), Obstacle> {
     if rows.is_empty() { Ok(()) } else { Err(obstacle) }
 }
 
-/// Opens the snapshot in the session `reader`.
+/// Opens the snapshot in the session `reader`. Begins no further try after `limit`.
 pub(super) async fn begin(
     reader: &mut Connection,
     control: &mut Connection,
     is_stalled: bool,
+    limit: Duration,
 ) -> Result<Begun, Obstacle> {
     prepare(reader).await?;
     if is_stalled {
         let [executed, _] = reader.several([EXECUTED, BEGIN]).await?;
         return Ok(Begun::Stalled { executed: set_in(&executed)? });
     }
-    let deadline = Instant::now() + TRY_FOR;
+    let deadline = Instant::now() + limit;
     let mut may_rotate = true;
     loop {
         match try_begin(reader, control, &mut may_rotate).await {
-            Err(Obstacle::PreparedXa | Obstacle::Commits) if Instant::now() < deadline => {}
+            // After a rotation in vain, only the next attempt may cause another one.
+            Err(Obstacle::PreparedXa | Obstacle::Commits) if may_rotate && Instant::now() < deadline => {
+                sleep(TRY_INTERVAL).await
+            }
             result => return result,
         }
     }
@@ -129,7 +142,9 @@ async fn try_begin(
         let [lists, prepared, _] = reader.several([lists, PREPARED, BEGIN]).await?;
         require_empty(&prepared, Obstacle::PreparedXa)?;
         let [logged, applied] = lists.first().map(strings).unwrap_or_default();
-        Begun::AtPlace { place: Place::of_snapshot(reader).await?, since, logged, applied }
+        let place = Place::of_snapshot(reader).await?;
+        since.scan(&place, control, Audit::just_before_snapshot).await?;
+        Begun::AtPlace { place, logged, applied }
     } else {
         Begun::AtSet { executed: begin_on_mysql(reader, control, may_rotate).await?, since }
     };
@@ -244,9 +259,8 @@ impl Begun {
                     .await?;
                 Ok(executed)
             }
-            Self::AtPlace { place, since, logged, applied } => {
+            Self::AtPlace { place, logged, applied } => {
                 let end = Place::end(control).await?;
-                since.scan(&place, control, Audit::just_before_snapshot).await?;
                 place.scan(&end, control, |event| audit.after_snapshot(event)).await?;
                 let sql = format!("SELECT BINLOG_GTID_POS({}, {})", quoted(&place.file), place.offset);
                 let last = text(&control.row(sql).await?, 0).ok_or(Obstacle::Commits)?;

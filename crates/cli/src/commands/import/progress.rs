@@ -38,7 +38,7 @@ fn state_of(answer: &Answer) -> String {
     let leads = answer.status().is_some_and(|status| status.leads());
     match (import.phase, import.lag_s) {
         _ if import.is_stopped => "stopped".to_owned(),
-        (ImportPhase::Copying, _) => copying(import.bytes_done >> 20, import.bytes_total >> 20),
+        (ImportPhase::Copying, _) => copying(import),
         (ImportPhase::Following, Some(lag_s)) => format!("following, {lag_s} s behind"),
         (ImportPhase::Following, None) => "copied, and not replicating yet".to_owned(),
         (ImportPhase::CutOver, _) if leads && import.is_source_current => {
@@ -53,7 +53,12 @@ fn state_of(answer: &Answer) -> String {
     }
 }
 
-fn copying(done_mib: u64, total_mib: u64) -> String {
+fn copying(import: &ImportStatus) -> String {
+    if let (Some(donor), 0) = (&import.donor, import.bytes_done) {
+        return format!("waits to copy from {donor}");
+    }
+    let done_mib = import.bytes_done >> 20;
+    let total_mib = import.bytes_total >> 20;
     if done_mib > total_mib {
         return format!("copying, {done_mib} MiB, which is more than the source's statistics predicted");
     }
