@@ -9,9 +9,11 @@ use xenon_mysql::literal::quoted;
 use xenon_plan::SqlError;
 
 use super::Obstacle;
-use super::position::unparsable;
+use super::position::{BEGIN, unparsable};
 use crate::logical::connection::{Connection, bytes, strings};
 
+/// Shows the place of a MariaDB session's snapshot.
+pub(super) const PLACE: &str = "SHOW STATUS LIKE 'Binlog\\_snapshot\\_%'";
 const FIRST_OFFSET: u64 = 4;
 /// Older servers and MariaDB can hold the log's lock while they send events, so they send only a few at a time, and do not
 /// wait for a broken link.
@@ -48,18 +50,12 @@ impl Place {
             return Ok(Self::of_status(&control.rows(control.dialect.keywords().binlog_status).await?)?);
         }
         // SHOW MASTER STATUS would wait behind commits that wait for an acknowledgement.
-        Self::reported(control, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY", "COMMIT").await
+        let [_, readings @ .., _] = control.several([BEGIN, PLACE, PLACE, PLACE, "COMMIT"]).await?;
+        Self::agreed(readings)
     }
 
-    /// Returns the place of a MariaDB session's snapshot.
-    pub(super) async fn of_snapshot(reader: &mut Connection) -> Result<Self, Obstacle> {
-        Self::reported(reader, "DO 0", "DO 0").await
-    }
-
-    /// Several readings must agree, so that another session's `SHOW STATUS` cannot mix its own values in.
-    async fn reported(connection: &mut Connection, before: &str, after: &str) -> Result<Self, Obstacle> {
-        const STATUS: &str = "SHOW STATUS LIKE 'Binlog\\_snapshot\\_%'";
-        let [_, readings @ .., _] = connection.several([before, STATUS, STATUS, STATUS, after]).await?;
+    /// Several results of [`PLACE`] must agree, so that another session's `SHOW STATUS` cannot mix its own values in.
+    pub(super) fn agreed(readings: [Vec<Row>; 3]) -> Result<Self, Obstacle> {
         let [first, second, third] = readings.map(|rows| {
             let [_, file] = strings(rows.first()?);
             let [_, offset] = strings(rows.get(1)?);

@@ -13,13 +13,13 @@ use xenon_mysql::link::text;
 use xenon_mysql::literal::quoted;
 use xenon_plan::SqlError;
 
-use super::log::{Audit, Place};
+use super::log::{Audit, PLACE, Place};
 use super::{Obstacle, Reader};
 use crate::CopyError;
 use crate::logical::WHAT;
 use crate::logical::connection::{Connection, strings};
 
-const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY";
+pub(super) const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY";
 /// The position includes the GTID of a prepared branch, but a snapshot does not see its rows.
 const PREPARED: &str = "XA RECOVER";
 const EXECUTED: &str = "SELECT @@global.gtid_executed";
@@ -136,23 +136,35 @@ async fn try_begin(
     control: &mut Connection,
     may_rotate: &mut bool,
 ) -> Result<Begun, Obstacle> {
+    if reader.dialect.has_snapshot_position() {
+        return begin_on_mariadb(reader, control).await;
+    }
     let since = Place::end(control).await?;
-    let begun = if reader.dialect.has_snapshot_position() {
-        let lists = "SELECT @@global.gtid_binlog_state, @@global.gtid_slave_pos";
-        let [lists, prepared, _] = reader.several([lists, PREPARED, BEGIN]).await?;
-        require_empty(&prepared, Obstacle::PreparedXa)?;
-        let [logged, applied] = lists.first().map(strings).unwrap_or_default();
-        let place = Place::of_snapshot(reader).await?;
-        since.scan(&place, control, Audit::just_before_snapshot).await?;
-        Begun::AtPlace { place, logged, applied }
-    } else {
-        Begun::AtSet { executed: begin_on_mysql(reader, control, may_rotate).await?, since }
-    };
-    // A branch that was prepared at the position is now being prepared, listed, or ended in the log.
+    let executed = begin_on_mysql(reader, control, may_rotate).await?;
     let [unsettled, prepared] = control.several([UNSETTLED, PREPARED]).await?;
-    require_empty(&prepared, Obstacle::PreparedXa)?;
-    require_empty(&unsettled, Obstacle::Commits)?;
-    Ok(begun)
+    require_settled(&unsettled, &prepared)?;
+    Ok(Begun::AtSet { executed, since })
+}
+
+/// A branch that was prepared at the position is afterwards being prepared, listed, or ended in the log.
+fn require_settled(unsettled: &[Row], prepared: &[Row]) -> Result<(), Obstacle> {
+    require_empty(prepared, Obstacle::PreparedXa)?;
+    require_empty(unsettled, Obstacle::Commits)
+}
+
+/// Takes one round trip, because the gaps between XA transactions can be shorter than that.
+async fn begin_on_mariadb(reader: &mut Connection, control: &mut Connection) -> Result<Begun, Obstacle> {
+    let lists = "SELECT @@global.gtid_binlog_state, @@global.gtid_slave_pos";
+    let statements =
+        [BEGIN, PLACE, PLACE, PLACE, lists, PREPARED, BEGIN, PLACE, PLACE, PLACE, UNSETTLED, PREPARED];
+    let [_, first, second, third, lists, prepared_before, _, readings @ .., unsettled, prepared] =
+        reader.several(statements).await?;
+    require_empty(&prepared_before, Obstacle::PreparedXa)?;
+    require_settled(&unsettled, &prepared)?;
+    let place = Place::agreed(readings)?;
+    Place::agreed([first, second, third])?.scan(&place, control, Audit::just_before_snapshot).await?;
+    let [logged, applied] = lists.first().map(strings).unwrap_or_default();
+    Ok(Begun::AtPlace { place, logged, applied })
 }
 
 async fn begin_on_mysql(
