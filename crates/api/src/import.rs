@@ -2,9 +2,10 @@
 
 use crate::SourceLogin;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
-use xenon_plan::import::Obstacle;
+use xenon_plan::import::{Obstacle, Risk};
 use xenon_plan::primary_tasks::PrimaryTasks;
 
 /// One step of an import. An operator asks one agent, which asks the others.
@@ -17,6 +18,9 @@ pub enum ImportRequest {
         source: SourceLogin,
         /// The other nodes; none means those of `raft.members`.
         nodes: Vec<NodeId>,
+        /// The names of the risks that the operator takes.
+        #[serde(default)]
+        accept: Vec<String>,
     },
     /// Checks, and lets every node copy and follow the source. The addressed node becomes the founder.
     Start {
@@ -26,6 +30,9 @@ pub enum ImportRequest {
         nodes: Vec<NodeId>,
         /// The limit of each node's copy, in MiB a second; 0 means none.
         throttle_mib_s: u32,
+        /// The names of the risks that the operator takes.
+        #[serde(default)]
+        accept: Vec<String>,
     },
     /// Begins to compare this node's tables with the source's.
     Verify,
@@ -94,6 +101,9 @@ pub struct ImportPlan {
     pub source: SourceLogin,
     /// The only node that may close the source and found the cluster.
     pub founder: NodeId,
+    /// The user and host of the founder's own accounts, if it began empty. A node with the same ones copies from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub founder_accounts: Option<BTreeSet<(String, String)>>,
     /// The nodes with data, including the founder.
     pub nodes: Vec<NodeId>,
     /// The nodes that vote from the start.
@@ -123,6 +133,12 @@ pub struct ImportCheck {
     pub row_bytes: u64,
     /// The reasons for a refusal.
     pub obstacles: Vec<Obstacle>,
+    /// Between agents: the obstacles that the operator can accept.
+    #[serde(default)]
+    pub risks: Vec<Risk>,
+    /// The lines of an option file that give the nodes the source's settings.
+    #[serde(default)]
+    pub option_lines: Vec<String>,
     /// Notes for the operator.
     pub notes: Vec<String>,
     /// The account can close and open the source.
@@ -178,14 +194,21 @@ pub struct ImportStatus {
     pub nodes: Vec<NodeId>,
     /// The phase.
     pub phase: ImportPhase,
+    /// The node from which this one copies, if that is not the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub donor: Option<NodeId>,
     /// The bytes that the running copy has loaded.
     pub bytes_done: u64,
-    /// The estimated size of the source's rows.
+    /// The expected size of the copy. It is corrected after each table.
     pub bytes_total: u64,
     /// The seconds by which this node is behind the source, while it follows.
     pub lag_s: Option<u64>,
     /// The reason why the import makes no progress.
     pub problem: Option<String>,
+    /// The problem is permanent, so the node does not try again until `xenoncli import start` is repeated.
+    #[serde(default)]
+    pub is_stopped: bool,
     /// On the leader: the reason why the source and the cluster may differ.
     pub divergence: Option<String>,
     /// The source can follow the cluster.

@@ -2,6 +2,7 @@
 
 mod server_account;
 mod server_changes;
+mod server_import_facts;
 mod server_mariadb;
 mod server_mariadb_handover;
 mod server_mariadb_queries;
@@ -9,4 +10,5 @@ mod server_observe;
 mod server_own_transactions;
 mod server_purge;
 mod server_replication;
+mod server_write_paths;
 mod support;

@@ -3,12 +3,14 @@
 use super::follow::own_control;
 use super::{
     CHANNEL_TIMEOUT, Import, TIMEOUT, ask_agent, ask_node, ask_others, local_failure, no_import, own_login,
-    remove_logins,
+    remove_logins, reverted,
 };
 use crate::io::Context;
 use std::time::Duration;
 use xenon_api::{EventKind, ImportRequest, Refusal, Request};
+use xenon_election::ImportStage;
 use xenon_gtid::Uuid;
+use xenon_node::import::reopen_after_failed_cutover;
 
 /// Removing an incomplete copy can take long.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -17,7 +19,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) async fn abort(cx: &Context, slot: &mut Option<Import>) -> Result<String, Refusal> {
     let Some(import) = slot.as_mut() else { return Err(no_import(cx)) };
     require_no_cluster(cx).await?;
-    import.reopen_after_failed_cutover(cx).await?;
+    reopen_after_failed_cutover(&mut import.host(cx)).await?;
     let plan = import.record.plan.clone();
     let source = import.source.clone();
     let request = ImportRequest::Leave { id: plan.id };
@@ -60,8 +62,12 @@ pub(super) async fn abort(cx: &Context, slot: &mut Option<Import>) -> Result<Str
 }
 
 async fn require_no_cluster(cx: &Context) -> Result<(), Refusal> {
-    if ask_node(cx, None).await?.cluster.is_none() {
+    let view = ask_node(cx, None).await?;
+    if view.cluster.is_none() {
         return Ok(());
+    }
+    if view.stage == Some(ImportStage::Reverted) {
+        return Err(reverted());
     }
     Err(Refusal::new("the cutover is over", "to go back to the source: xenoncli import revert"))
 }
@@ -72,7 +78,7 @@ pub(super) async fn leave(cx: &Context, slot: &mut Option<Import>, id: Uuid) -> 
     let Some(import) = slot.as_mut().filter(|import| import.record.plan.id == id) else {
         return Ok("this node takes no part".to_owned());
     };
-    import.reopen_after_failed_cutover(cx).await?;
+    reopen_after_failed_cutover(&mut import.host(cx)).await?;
     import.follower.cancel().await;
     let server = cx.mysql_client.observe(TIMEOUT).await.map_err(local_failure)?;
     if !import.record.is_copied && server.executed.without_uuid(&server.server_uuid).is_empty() {

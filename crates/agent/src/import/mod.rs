@@ -5,13 +5,15 @@
 
 mod abort;
 mod check;
-mod cutover;
+mod donor;
+mod finish;
 mod follow;
+mod host;
 mod record;
+mod rehearsal;
 mod source;
 mod start;
 mod verify;
-mod way_back;
 
 pub(crate) use start::start_from_file;
 
@@ -26,6 +28,7 @@ use tokio::sync::{Mutex, oneshot, watch};
 use xenon_api::{EventKind, ImportPhase, ImportRequest, ImportStatus, Refusal, Reply, Request, Response};
 use xenon_election::{ImportStage, NodeId, Request as Ask};
 use xenon_node::ImportView;
+use xenon_node::import::{WayBack, cut_over, revert};
 use xenon_plan::SqlError;
 
 const TURN_INTERVAL: Duration = Duration::from_millis(500);
@@ -47,7 +50,7 @@ struct Import {
     record: Record,
     source: Source,
     follower: follow::Follower,
-    leader: way_back::Leader,
+    leader: WayBack,
     /// The stage at the last turn.
     stage: Option<ImportStage>,
     problem: Option<String>,
@@ -78,7 +81,7 @@ impl Import {
             source: Source::new(&record.plan.source),
             record,
             follower: follow::Follower::default(),
-            leader: way_back::Leader::default(),
+            leader: WayBack::default(),
             stage: None,
             problem: None,
         }
@@ -99,10 +102,12 @@ impl Import {
             source: self.source.to_string(),
             nodes: plan.nodes.clone(),
             phase,
-            bytes_done: self.follower.bytes_done(),
-            bytes_total: plan.row_bytes,
+            donor: self.donor().cloned(),
+            bytes_done: self.follower.progress().done,
+            bytes_total: self.follower.progress().total.unwrap_or(plan.row_bytes),
             lag_s: self.follower.lag_s.filter(|_| phase == ImportPhase::Following),
             problem: self.problem.clone(),
+            is_stopped: self.stage.is_none() && self.record.stop.is_some(),
             divergence: self.leader.divergence.clone(),
             has_way_back: plan.has_way_back,
             is_source_current: self.leader.is_source_current,
@@ -123,12 +128,14 @@ impl Import {
     }
 
     async fn take_turn(&mut self, cx: &Arc<Context>, view: &ImportView) -> Result<(), Refusal> {
-        if view.cluster.is_none() {
-            self.reopen_after_failed_cutover(cx).await?;
-            return self.copy_or_follow(cx).await;
+        if view.cluster.is_some() {
+            self.update(cx, |record| record.is_copied = true).await?;
         }
-        self.update(cx, |record| (record.closes_source, record.is_copied) = (false, true)).await?;
-        self.lead(cx, view).await
+        xenon_node::import::take_turn(&mut self.host(cx), view).await?;
+        if view.cluster.is_none() {
+            self.copy_or_follow(cx).await?;
+        }
+        Ok(())
     }
 
     fn report(&mut self, cx: &Context, problem: Option<String>) {
@@ -187,7 +194,10 @@ pub(crate) async fn answer(cx: Arc<Context>, request: ImportRequest, who: String
         cx.events.push(EventKind::Config, format!("{} was requested by {who}", request.name()));
     }
     let result = match request {
-        R::Check { source, nodes } => check::all(&cx, source, nodes).await.map(|it| checked(it.check)),
+        R::Check { source, nodes, accept } => match check::all(&cx, source, nodes, &accept).await {
+            Ok(found) => Ok(checked(Box::pin(rehearsal::rehearse(&cx, found)).await)),
+            Err(refusal) => Err(refusal),
+        },
         R::CheckNode { source } => check::this_node(&cx, &source).await.map(|(check, _)| checked(check)),
         request => {
             let mut slot = cx.importer.import.lock().await;
@@ -207,20 +217,20 @@ async fn change(
 ) -> Result<Response, Refusal> {
     use ImportRequest as R;
     let message = match (request, slot.as_mut()) {
-        (R::Start { source, nodes, throttle_mib_s }, _) => {
-            start::start(cx, slot, source, nodes, throttle_mib_s).await?
+        (R::Start { source, nodes, throttle_mib_s, accept }, _) => {
+            start::start(cx, slot, source, nodes, throttle_mib_s, &accept).await?
         }
         (R::Join { plan, may_begin }, _) => start::join(cx, slot, *plan, may_begin).await?,
         (R::Leave { id }, _) => abort::leave(cx, slot, id).await?,
         (R::Abort, Some(_)) => abort::abort(cx, slot).await?,
-        (R::Finish, import) => way_back::finish(cx, import).await?,
+        (R::Finish, import) => finish::finish(cx, import).await?,
         (R::Verify, Some(import)) => import.begin_verification(cx).await?,
         (R::Reach { id, set, is_final }, Some(import)) if id == import.record.plan.id => {
             return Ok(Response::ImportPosition { executed: import.reach(cx, &set, is_final).await? });
         }
         (R::Resume, Some(import)) => import.follower.resume(),
-        (R::CutOver { dry_run }, Some(import)) => import.cut_over(cx, dry_run).await?,
-        (R::Revert, Some(import)) => import.revert(cx).await?,
+        (R::CutOver { dry_run }, Some(import)) => cut_over(&mut import.host(cx), dry_run).await?,
+        (R::Revert, Some(import)) => revert(&mut import.host(cx)).await?,
         _ => return Err(no_import(cx)),
     };
     Ok(Response::Done { message, target: None })
@@ -228,6 +238,14 @@ async fn change(
 
 fn checked(check: xenon_api::ImportCheck) -> Response {
     Response::ImportCheck(Box::new(check))
+}
+
+fn reverted() -> Refusal {
+    Refusal::new(
+        "the import is reverted: the source takes the writes, and this cluster stays closed",
+        "to import again, stop all agents and their servers, move each node's data directory and raft.meta-datadir \
+         away, and install the nodes anew; see migrate/move-in.md in the manual",
+    )
 }
 
 fn no_import(cx: &Context) -> Refusal {

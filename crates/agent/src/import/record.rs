@@ -17,6 +17,9 @@ pub(super) struct Record {
     pub(super) plan: ImportPlan,
     /// The accounts that the server had before the import.
     pub(super) kept_accounts: BTreeSet<AccountName>,
+    /// The node copies from the founder instead of the source.
+    #[serde(default)]
+    pub(super) copies_from_founder: bool,
     /// The server has a whole copy.
     pub(super) is_copied: bool,
     /// M4: this node, the founder, may have closed the source.
@@ -24,6 +27,9 @@ pub(super) struct Record {
     pub(super) verification: Option<Verification>,
     /// The known differences between the source and the copy.
     pub(super) notes: Vec<String>,
+    /// The permanent error that has stopped the import. A restarted agent must not copy the source again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) stop: Option<Refusal>,
 }
 
 impl Record {
@@ -32,10 +38,12 @@ impl Record {
             format: FORMAT,
             plan,
             kept_accounts,
+            copies_from_founder: false,
             is_copied,
             closes_source: false,
             verification: None,
             notes: Vec::new(),
+            stop: None,
         }
     }
 

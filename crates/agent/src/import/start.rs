@@ -2,8 +2,8 @@
 
 use super::check::{self, CHECK_TIMEOUT, Checked, require_none};
 use super::record::Record;
-use super::source::{Source, settle_tls};
-use super::{Import, TIMEOUT, answer, ask_node, ask_others, no_import};
+use super::source::Source;
+use super::{Import, answer, ask_node, ask_others, no_import};
 use crate::io::Context;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -13,6 +13,7 @@ use xenon_api::{EventKind, ImportPlan, ImportRequest, Refusal, Reply, SourceLogi
 use xenon_dialect::Dialect;
 use xenon_election::NodeId;
 use xenon_gtid::Uuid;
+use xenon_mysql::settle_tls;
 use xenon_node::SINGLE_ACK_VOTERS_MAX;
 
 /// The survey repeats twice a second, which would flood the source with checks.
@@ -35,7 +36,7 @@ pub(crate) async fn start_from_file(cx: &Arc<Context>, path: &Path) -> String {
         Ok(source) => source,
         Err(error) => return format!("bootstrap.import-from, {}, is not usable: {error}", path.display()),
     };
-    let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0 };
+    let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0, accept: Vec::new() };
     match Box::pin(answer(Arc::clone(cx), request, String::new())).await {
         Reply::Ok(_) => "the import has begun".to_owned(),
         Reply::Refused(refusal) => {
@@ -51,6 +52,7 @@ pub(super) async fn start(
     login: SourceLogin,
     named: Vec<NodeId>,
     throttle_mib_s: u32,
+    accepted: &[String],
 ) -> Result<String, Refusal> {
     let has_cluster = ask_node(cx, None).await?.cluster.is_some();
     let repeated = slot.as_ref().filter(|it| !has_cluster && it.source.address == login.address());
@@ -63,12 +65,14 @@ pub(super) async fn start(
             ImportPlan { source, throttle_mib_s, ..plan }
         }
         None => {
-            let checked = check::all(cx, login, named).await?;
+            let checked = check::all(cx, login, named, accepted).await?;
             require_none(&checked.check.obstacles)?;
             plan_of(cx, checked, throttle_mib_s)
         }
     };
-    join(cx, slot, plan.clone(), true).await?;
+    join(cx, slot, plan, true).await?;
+    // The founder has added its accounts.
+    let plan = &slot.as_ref().ok_or_else(|| no_import(cx))?.record.plan;
     let request = ImportRequest::Join { plan: Box::new(plan.clone()), may_begin: true };
     for (_, answer) in ask_others(cx, &plan.nodes, request, CHECK_TIMEOUT).await {
         answer?;
@@ -88,7 +92,7 @@ fn require_same_nodes(cx: &Context, plan: &ImportPlan, named: Vec<NodeId>) -> Re
     ))
 }
 
-fn plan_of(cx: &Context, Checked { check, login, nodes }: Checked, throttle_mib_s: u32) -> ImportPlan {
+fn plan_of(cx: &Context, Checked { check, login, nodes, .. }: Checked, throttle_mib_s: u32) -> ImportPlan {
     let (witnesses, mut nodes): (Vec<_>, Vec<_>) =
         nodes.into_iter().partition(|node| node.facts.wish.witness);
     nodes.sort_by_key(|node| node.status.id != cx.me);
@@ -104,6 +108,7 @@ fn plan_of(cx: &Context, Checked { check, login, nodes }: Checked, throttle_mib_
         id: Uuid::from_bytes(uuid::Builder::from_random_bytes(rand::random()).into_uuid().into_bytes()),
         source: login,
         founder: cx.me.clone(),
+        founder_accounts: None,
         voters: voters.map(|node| node.status.id.clone()).collect(),
         nodes: nodes.into_iter().map(|node| node.status.id).collect(),
         witnesses: witnesses.into_iter().map(|node| node.status.id).collect(),
@@ -130,7 +135,7 @@ pub(super) async fn join(
                 import.follower.reconnect();
             }
             if may_begin {
-                import.follower.retry();
+                import.retry(cx).await?;
             }
             import.update(cx, |record| record.plan = plan).await?;
         }
@@ -149,7 +154,14 @@ async fn begin(cx: &Context, plan: ImportPlan) -> Result<Import, Refusal> {
     let (check, own) = check::this_node(cx, &plan.source).await?;
     require_none(&check.obstacles)?;
     let kept_accounts = own.accounts.into_iter().map(|account| (account.user, account.host)).collect();
-    let import = Import::new(Record::new(plan, kept_accounts, !own.databases.is_empty()));
+    let mut record = Record::new(plan, kept_accounts, !own.databases.is_empty());
+    if record.plan.founder != cx.me {
+        // Otherwise one of the founder's own accounts would be taken for the source's.
+        record.copies_from_founder = record.plan.founder_accounts.as_ref() == Some(&record.kept_accounts);
+    } else if !record.is_copied {
+        record.plan.founder_accounts = Some(record.kept_accounts.clone());
+    }
+    let import = Import::new(record);
     // M1: from here on the node refuses other clusters.
     cx.importer.publish(Some(&import));
     if ask_node(cx, None).await?.cluster.is_some() {
@@ -158,12 +170,4 @@ async fn begin(cx: &Context, plan: ImportPlan) -> Result<Import, Refusal> {
     import.record.save(cx.meta_dir()).await?;
     cx.events.push(EventKind::Job, format!("import: this node imports from {}", import.source));
     Ok(import)
-}
-
-impl Import {
-    /// Sends the plan to nodes that take part already.
-    pub(super) async fn share_plan(&self, cx: &Context, nodes: &[NodeId]) -> Result<(), Refusal> {
-        let request = ImportRequest::Join { plan: Box::new(self.record.plan.clone()), may_begin: false };
-        ask_others(cx, nodes, request, TIMEOUT).await.into_iter().try_for_each(|(_, answer)| answer.map(drop))
-    }
 }
