@@ -89,7 +89,7 @@ pub struct Difference {
     pub risk: Risk,
     /// The line of an option file that removes the difference.
     pub line: Option<String>,
-    /// It changes results or logins.
+    /// The difference changes results or logins.
     pub is_visible: bool,
 }
 

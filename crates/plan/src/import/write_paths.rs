@@ -30,13 +30,13 @@ impl fmt::Display for GranteeName {
 pub struct Grantee {
     /// The name.
     pub name: GranteeName,
-    /// It is an unlocked account that does not only admit a user of the operating system.
+    /// The grantee is an unlocked account that does not only admit a user of the operating system.
     pub admits_clients: bool,
-    /// It can write in spite of `read_only`.
+    /// The grantee can write in spite of `read_only`.
     pub passes_read_only: bool,
-    /// MariaDB: it can log in while the agent turns clients away.
+    /// MariaDB: the grantee can log in while the agent turns clients away.
     pub passes_offline: bool,
-    /// It has `EXECUTE` on something.
+    /// The grantee has `EXECUTE` on something.
     pub can_execute: bool,
     /// The roles that were granted to it, or to everyone.
     pub roles: Vec<GranteeName>,
@@ -58,9 +58,9 @@ pub struct OpenSession {
     pub id: u64,
     /// The user and the client's host. Inside a stored program, these are the definer's.
     pub client: GranteeName,
-    /// It has selected a database, as applications do and agents do not.
+    /// The session has selected a database, as applications do and agents do not.
     pub has_database: bool,
-    /// It runs no statement.
+    /// The session runs no statement.
     pub is_idle: bool,
 }
 
