@@ -178,7 +178,15 @@ impl Story {
     /// # Errors
     /// The agent refuses.
     pub async fn begin_rebuild(&self, node: usize, throttle_mib_s: Option<u32>) -> Result<()> {
-        let request = Request::Rebuild(RebuildOptions { throttle_mib_s, ..RebuildOptions::default() });
+        self.request_rebuild(node, RebuildOptions { throttle_mib_s, ..RebuildOptions::default() }).await
+    }
+
+    /// Requests a rebuild with these options.
+    ///
+    /// # Errors
+    /// The agent refuses.
+    pub async fn request_rebuild(&self, node: usize, options: RebuildOptions) -> Result<()> {
+        let request = Request::Rebuild(options);
         let endpoint = self.cluster.node(node)?.endpoint;
         match self.cluster.caller().call(&endpoint, request, Duration::from_secs(30)).await? {
             Reply::Ok(_) => Ok(()),

@@ -62,7 +62,7 @@ async fn a_table_that_is_renamed_during_the_search_is_not_lost() {
             application.query_drop(format!("ALTER TABLE {table} RENAME {next}")).await.unwrap();
             application.query_drop("UNLOCK TABLES").await.unwrap();
         };
-        let search = Box::pin(lost_tables(&old, None, &server.mysql_client, &members));
+        let search = Box::pin(lost_tables(&old, None, &server.mysql_client, async { members.to_vec() }));
         let (lost, ()) = tokio::join!(search, rename_again);
         assert_eq!(lost.unwrap(), []);
     }

@@ -83,7 +83,7 @@ impl fmt::Display for CallError {
 }
 
 /// Asks a node for its status.
-pub(crate) async fn status_of(host: &impl Host, node: &NodeId) -> Result<Box<NodeStatus>, HostError> {
+pub async fn status_of(host: &impl Host, node: &NodeId) -> Result<Box<NodeStatus>, HostError> {
     match host.call(node, Request::Status, Duration::from_secs(2)).await {
         Ok(Reply::Ok(Response::Status(status))) => Ok(status),
         Ok(Reply::Refused(refusal)) => Err(refusal.what.into()),

@@ -47,7 +47,7 @@ pub use formation::SINGLE_ACK_VOTERS_MAX;
 pub use formation::inspection::inspect;
 pub use formation::node_report::conflict_between;
 pub use formation::survey::survey;
-pub use host::{CallError, CallResult, DiskSpace, Host};
+pub use host::{CallError, CallResult, DiskSpace, Host, status_of};
 pub use import::ImportView;
 pub use node::calls::printable;
 pub use node::public_secret_refusal;

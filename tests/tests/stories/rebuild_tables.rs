@@ -1,6 +1,7 @@
 //! W4: a rebuild keeps the old data for a table that only it has, and not for one that the application has removed.
 
 use anyhow::{Result, ensure};
+use xenon_api::RebuildOptions;
 use xenon_election::Rejoin;
 use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{HEALS, REBUILT, Story, options_of};
@@ -69,9 +70,10 @@ async fn rebuild_twice(flavor: Flavor) -> Result<()> {
     for node in [primary, donor] {
         write_locally(&story, node, "SET sql_log_bin = 0; DROP TABLE app.lost").await?;
     }
-    // Only the primary's log still has the DROP of `later`.
-    story.purge_binlogs(&[donor]).await?;
-    story.begin_rebuild(stale, None).await?;
+    // The primary is both the donor and the source, and only the third node's log still has the DROP of `later`.
+    story.purge_binlogs(&[primary]).await?;
+    let from = Some(story.cluster.node(primary)?.id());
+    story.request_rebuild(stale, RebuildOptions { from, ..RebuildOptions::default() }).await?;
     let job = story.rebuilt(stale, REBUILT).await?;
     ensure!(job.lines.concat().contains("(app.c, app.imported)"), "{job:#?}");
     ensure!(kept(&story, stale)?.iter().any(|dir| dir.join("app/imported.ibd").exists()), "{job:#?}");

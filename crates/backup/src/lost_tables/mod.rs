@@ -9,7 +9,7 @@ mod old_log;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use xenon_binlog::{LaterChanges, MissingTables};
 use xenon_gtid::GtidSet;
 use xenon_mysql::MysqlClient;
@@ -26,6 +26,8 @@ const WHAT: &str = "looking for the tables of the old data";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limit for one member's log. Other rebuilds wait meanwhile.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(120);
+/// No further member's log is searched after this time.
+const SEARCHES_TIMEOUT: Duration = Duration::from_secs(240);
 /// A primary that hands over turns clients away for up to two seconds (T1).
 const HANDOVER_PAUSE: Duration = Duration::from_secs(2);
 const ATTEMPTS: usize = 3;
@@ -40,7 +42,7 @@ pub async fn lost_tables(
     old: &OldData,
     quarantine: Option<PathBuf>,
     own: &MysqlClient,
-    members: &[Donor],
+    members: impl Future<Output = Vec<Donor>>,
 ) -> Result<Vec<Table>, CopyError> {
     let swap = old.swap.clone();
     let tables = blocking(move || tables_only_in(swap.old(), swap.data())).await?;
@@ -60,7 +62,11 @@ pub async fn lost_tables(
     }
     let of = old.clone();
     let shared = blocking(move || Ok(old_log::logged(&of).unwrap_or_default())).await?.intersect(&old.known);
-    for member in members {
+    let began = Instant::now();
+    for member in &members.await {
+        if began.elapsed() > SEARCHES_TIMEOUT {
+            break;
+        }
         // Without a shared transaction, nothing shows which statements came after the old data.
         if shared.is_empty() || missing.current_names().next().is_none() {
             break;

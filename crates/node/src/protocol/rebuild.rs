@@ -33,6 +33,8 @@ pub struct DiscardedTransactions {
     pub reason: String,
     /// The explanation that is stored in the quarantine.
     pub why: String,
+    /// W4.4: the other members with data, whose binary logs may show that a table was dropped.
+    pub members: Vec<NodeId>,
 }
 
 /// The input for the admission check and donor selection.

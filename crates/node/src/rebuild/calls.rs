@@ -7,7 +7,7 @@ use crate::rebuild::restore::cluster_needs_data;
 use crate::{Action, Caller, CheckRequest, Context, DiscardedTransactions, Out, PhaseRequest, RebuildWork};
 use std::time::Duration;
 use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance, RebuildOptions, Reply};
-use xenon_election::{LeaderInfo, State};
+use xenon_election::{LeaderInfo, NodeId, State};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Ended, Journal, Phase, Recipient};
@@ -308,10 +308,8 @@ impl Rebuild {
         let me = cx.core.id().clone();
         let record = cx.core.record();
         let config = record.config.as_ref();
-        let others = config.map_or_else(Vec::new, |config| {
-            let with_data = config.members.iter().filter(|(id, member)| **id != me && !member.witness);
-            with_data.map(|(id, _)| (id.clone(), config.is_voter(id))).collect()
-        });
+        let is_voter = |id: &NodeId| config.is_some_and(|config| config.is_voter(id));
+        let others = others_with_data(cx).map(|id| (id.clone(), is_voter(id))).collect();
         let lost = cx.server.faults().dir.is_lost();
         let server = cx.server.observed();
         let of_its_own = record.errant.union(&cx.server.harmless());
@@ -403,8 +401,15 @@ impl Rebuild {
             known,
             reason: journal.word().to_owned(),
             why,
+            members: others_with_data(cx).cloned().collect(),
         })
     }
+}
+
+fn others_with_data<'a>(cx: &Context<'a>) -> impl Iterator<Item = &'a NodeId> {
+    let me = cx.core.id();
+    let members = cx.core.config().into_iter().flat_map(|config| &config.members);
+    members.filter(move |(id, member)| *id != me && !member.witness).map(|(id, _)| id)
 }
 
 /// I4: returns the GTIDs that the leader's server assigned and then lost. No donor may have them, so they are

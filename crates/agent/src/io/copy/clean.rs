@@ -1,6 +1,7 @@
 //! W3, W4: cleanup after a successful rebuild. Quarantines transactions that only the old data has, then removes it.
 
-use super::{CopyRequest, JobError, QUERY_TIMEOUT, blocking, donor_of};
+use super::{CopyRequest, JobError, blocking, donor_of};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 use xenon_backup::{Donor, OldData, Swap, lost_tables, quarantine_old_data, rebuild_dir};
@@ -26,7 +27,11 @@ pub(crate) struct Dropped {
 }
 
 /// Removes the work directory, and the old data unless it must be kept. Returns a message about anything kept.
-pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, JobError> {
+/// `other_servers` yields the host and port of further members, and is awaited only if a table is missing.
+pub(crate) async fn clean(
+    order: &CopyRequest,
+    other_servers: impl Future<Output = Vec<(String, u16)>>,
+) -> Result<Option<String>, JobError> {
     rebuild_dir::remove(&order.mysqld).await?;
     let Some(swap) = order.places.swap.clone() else { return Ok(None) };
     let of = swap.clone();
@@ -52,8 +57,8 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, JobErro
             let quarantined = kept
                 .as_ref()
                 .map(|dir| format!("transactions that only its old data had are kept in {}", dir.display()));
-            let members = members_with_history(order).await;
-            let tables = Box::pin(lost_tables(&old, kept, &order.mysql_client, &members)).await?;
+            let members = members_with_history(order, other_servers);
+            let tables = Box::pin(lost_tables(&old, kept, &order.mysql_client, members)).await?;
             if tables.is_empty() {
                 blocking(move || old.swap.remove_old()).await?;
                 return Ok(quarantined);
@@ -76,23 +81,18 @@ pub(crate) async fn clean(order: &CopyRequest) -> Result<Option<String>, JobErro
     }
 }
 
-/// Returns the servers whose logs may have what the old data has missed. The donor comes first, to spare the primary. Its
-/// log is not enough if it lags, or has been rebuilt itself.
-async fn members_with_history(order: &CopyRequest) -> Vec<Donor> {
-    let mut members = vec![donor_of(order)];
-    if let Ok(server) = order.mysql_client.observe(QUERY_TIMEOUT).await
-        && let Some(replication) = server.replication
-    {
-        members.push(Donor {
-            host: replication.source.host,
-            port: replication.source.port,
-            ..donor_of(order)
-        });
-    }
+/// Returns the servers whose logs may have what the old data has missed. The donor comes first. Its log is not enough
+/// if it lags, or has been rebuilt itself.
+async fn members_with_history(
+    order: &CopyRequest,
+    other_servers: impl Future<Output = Vec<(String, u16)>>,
+) -> Vec<Donor> {
+    let mut servers = vec![(order.host.clone(), order.port)];
+    servers.extend(other_servers.await);
+    let mut seen = BTreeSet::new();
     // A restore has no donor.
-    members.retain(|member| !member.host.is_empty());
-    members.dedup_by(|one, other| one.host == other.host && one.port == other.port);
-    members
+    servers.retain(|server| !server.0.is_empty() && seen.insert(server.clone()));
+    servers.into_iter().map(|(host, port)| Donor { host, port, ..donor_of(order) }).collect()
 }
 
 fn old_data(order: &CopyRequest, dropped: &Dropped, swap: Swap) -> OldData {

@@ -14,12 +14,13 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 use xenon_api::{CopyMethod, DonorFacts, PROTOCOL_VERSION, Reply, Response, StreamRequest, Wanted};
 use xenon_channel::StreamWriter;
+use xenon_config::Endpoint;
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_mysql::MysqlClient;
 use xenon_node::{
-    Admission, Caller, CheckRequest, DonorRequest, Input, PhaseEvent, PhaseOutcome, PhaseRequest,
-    RebuildWork, admission, refuse_while_importing,
+    Admission, Caller, CheckRequest, DonorRequest, Host, Input, PhaseEvent, PhaseOutcome, PhaseRequest,
+    RebuildWork, admission, refuse_while_importing, status_of,
 };
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::Phase;
@@ -116,7 +117,11 @@ async fn carry_out(
         RebuildWork::RollBack => {
             PhaseOutcome::RolledBack(copy::put_back(&for_copy).await.map_err(HostError::of))
         }
-        RebuildWork::Clean => PhaseOutcome::Cleaned(copy::clean(&for_copy).await.map_err(HostError::of)),
+        RebuildWork::Clean => {
+            let members = order.dropped.map(|dropped| dropped.members).unwrap_or_default();
+            let cleaned = copy::clean(&for_copy, running_servers(context, host, &members)).await;
+            PhaseOutcome::Cleaned(cleaned.map_err(HostError::of))
+        }
         RebuildWork::Abort => {
             // Save first: removal can be slow, and an agent that is killed meanwhile must not resume the rebuild.
             let noted = journal::save(&file, kept).await;
@@ -127,6 +132,16 @@ async fn carry_out(
             PhaseOutcome::JournalSaved(noted)
         }
     }
+}
+
+/// Returns the host and port of each member's server that answers. The primary comes last, to spare it.
+async fn running_servers(context: &Context, host: &RealHost<'_>, members: &[NodeId]) -> Vec<(String, u16)> {
+    let statuses = host.join(members.iter().map(|id| status_of(host, id)).collect()).await;
+    let mut servers: Vec<_> = statuses.into_iter().flatten().map(|status| status.mysql).collect();
+    servers.retain(|server| server.alive);
+    servers.sort_by_key(|server| server.writable);
+    let endpoints = servers.iter().filter_map(|server| server.address.parse::<Endpoint>().ok());
+    endpoints.map(|endpoint| (context.server_host(endpoint.host()), endpoint.port())).collect()
 }
 
 fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> copy::CopyRequest {
