@@ -31,6 +31,11 @@ pub async fn physical_copy_obstacle(
     if !outside.is_empty() {
         return Ok(Some(format!("it has tablespaces outside of the data directory: {}", outside.join(", "))));
     }
+    if method == CopyMethod::Clone && has_lost_page_archiver(client, deadline).await? {
+        let why =
+            "every CLONE fails there until mysqld restarts, because an earlier one could not write its files";
+        return Ok(Some(why.to_owned()));
+    }
     let (UncopiedTables { count, names }, which) = match method {
         CopyMethod::Clone => (
             left_out_by_clone(client, deadline).await?,
@@ -39,6 +44,15 @@ pub async fn physical_copy_obstacle(
         _ => (left_out_by_stream(client, deadline).await?, "that the backup tool cannot copy"),
     };
     Ok((count > 0).then(|| format!("it has {count} table(s) {which}: {}", names.join(", "))))
+}
+
+/// The first CLONE starts two archiver threads. A full disk ends one of them for good, and every later CLONE then reports
+/// that it was interrupted (seen on 9.7.4).
+async fn has_lost_page_archiver(client: &MysqlClient, deadline: Duration) -> Result<bool, SqlError> {
+    let sql = "SELECT NAME FROM performance_schema.threads WHERE NAME LIKE 'thread/innodb/%archiver_thread'";
+    let sets = client.query_once("listing InnoDB's archivers", |_| sql.to_owned(), deadline).await?;
+    let names: Vec<_> = sets.iter().flatten().filter_map(|row| text(row, 0)).collect();
+    Ok(names == ["thread/innodb/log_archiver_thread"])
 }
 
 /// Lists the user tables whose rows CLONE does not copy, such as MyISAM, CSV and ARCHIVE tables.

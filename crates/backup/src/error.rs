@@ -31,7 +31,8 @@ pub enum CopyError {
     /// Another session killed the CLONE statement.
     #[error(
         "{what}: CLONE was aborted, by an operator or by the agent of a replica on which it deadlocked with an XA \
-         transaction; see the events of the copied node, and copy the primary instead"
+         transaction; see the events of the copied node, and copy the primary instead. If that node's disk was full \
+         during an earlier CLONE, restart its mysqld"
     )]
     Aborted { what: String },
     /// The servers are incompatible for this method: their versions, plugins, character sets or settings differ.

@@ -9,11 +9,12 @@ use crate::support::*;
 use mysql_async::prelude::Queryable;
 use tokio::sync::watch;
 use xenon_backup::{
-    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, Scratch, ScratchOptions,
-    Swap, SwapState, WorkDir, check_complete, chown_like, clone_data, dir_facts, files_outside,
-    left_out_by_clone, strip_identity, sync_all,
+    BackupToolPaths, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, Scratch,
+    ScratchOptions, Swap, SwapState, WorkDir, backup_method, check_complete, chown_like, clone_data,
+    dir_facts, files_outside, left_out_by_clone, strip_identity, sync_all,
 };
 use xenon_mysql::{PeerTls, Secret};
+use xenon_plan::rebuild::CopyMethod;
 
 const REPL: &str = "repl";
 const REPL_PASSWORD: &str = r#"s'ecret\"7"#;
@@ -400,4 +401,32 @@ async fn explains_invalid_clone_requests() {
     slow.limits.data_mib_per_s = 10;
     let cloned = clone_data(&donor.mysql_client, &slow, &progress(), pending()).await.unwrap();
     println!("with a limit of 10 MiB/s: {cloned:?}");
+    Box::pin(uses_another_method_after_a_full_disk(&donor, work.path())).await;
+}
+
+/// A file in the place of the archivers' directory fails them as a full disk does.
+async fn uses_another_method_after_a_full_disk(server: &Server, work: &Path) {
+    server.sql("DROP TABLE d.m, d.c").await;
+    let method = async || backup_method(&server.mysql_client, &BackupToolPaths::default()).await.unwrap();
+    assert_eq!(method().await, CopyMethod::Clone);
+    let archive = server.data_dir().join("#ib_archive");
+    std::fs::remove_dir_all(&archive).unwrap();
+    std::fs::write(&archive, "").unwrap();
+    let failing = request(CloneFrom::Local, &work.join("failing"));
+    let writes = async {
+        loop {
+            server.sql("INSERT INTO d.t (b) VALUES ('x')").await;
+        }
+    };
+    let progress = progress();
+    tokio::select! {
+        cloned = clone_data(&server.mysql_client, &failing, &progress, pending()) => _ = cloned.unwrap_err(),
+        () = writes => {}
+    }
+    std::fs::remove_file(&archive).unwrap();
+    std::fs::create_dir(&archive).unwrap();
+    eventually("CLONE is ruled out", || async { method().await == CopyMethod::Logical }).await;
+    let next = request(CloneFrom::Local, &work.join("next"));
+    let error = clone_data(&server.mysql_client, &next, &progress, pending()).await.unwrap_err();
+    assert!(matches!(error, CopyError::Aborted { .. }), "{error}");
 }
