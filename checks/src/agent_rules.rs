@@ -33,6 +33,8 @@ pub enum AgentRule {
     ClaimBeforeFounding,
     /// C7: the answer of an agent that started during the survey does not count.
     DistrustNewAgents,
+    /// M2: the founder refuses while an account could still commit on the closed source.
+    RefuseWritePaths,
     /// M3: the cluster is founded only when every node has the source's final set.
     FoundOnFinalSet,
     /// M4: a founder that has a config does not open the source.

@@ -29,6 +29,8 @@ pub enum ImportStart {
 pub enum ImportStep {
     /// A client commits on the source, and gets its OK.
     Write,
+    /// M2: the client's account gets a privilege that passes `read_only`, or loses it.
+    Privilege(bool),
     /// M1: a node applies the source's next transaction.
     Follow(usize),
     /// M2: the founder closes the source.
@@ -55,6 +57,8 @@ pub(crate) struct Import {
     log: Vec<Item>,
     /// The transactions that clients have committed on the source.
     written: BTreeSet<Item>,
+    /// The client can commit in spite of `read_only`.
+    has_write_path: bool,
     /// `None` means as at the start of the search.
     is_open: Option<bool>,
     /// The founder's record says that it may have closed the source.
@@ -105,8 +109,10 @@ impl Cluster {
         let is_open = self.is_source_open(state);
         let mut steps = Vec::new();
         let mut may = |so: bool, step| steps.extend(so.then_some(step));
-        may(is_open && import.written.is_empty(), ImportStep::Write);
-        may(!import.is_attempted && import.left.is_empty(), ImportStep::Close);
+        may((is_open || import.has_write_path) && import.written.is_empty(), ImportStep::Write);
+        may(!import.is_attempted, ImportStep::Privilege(!import.has_write_path));
+        let is_closable = !import.has_write_path || !self.agent_rules.keep(AgentRule::RefuseWritePaths);
+        may(!import.is_attempted && import.left.is_empty() && is_closable, ImportStep::Close);
         for (at, node) in
             state.nodes.iter().enumerate().filter(|(at, _)| !has_config(*at) && !import.left.contains(at))
         {
@@ -166,6 +172,7 @@ impl Cluster {
                 import.log.push(item);
                 import.written.insert(item);
             }
+            ImportStep::Privilege(is_granted) => import.has_write_path = is_granted,
             ImportStep::Follow(at) => {
                 let node = state.nodes.get(at)?;
                 let item = import.log.iter().copied().find(|item| !node.mysqld.has(*item))?;

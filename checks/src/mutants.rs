@@ -307,6 +307,7 @@ fn site_mutants() -> Vec<Run> {
 
 fn import_mutants() -> Vec<Run> {
     vec![
+        mutant("M2 ignores a write path", AgentRule::RefuseWritePaths, cutover(), "I14"),
         mutant("M3 founds before the final set", AgentRule::FoundOnFinalSet, cutover(), "I14"),
         mutant("M4 reopens after founding", AgentRule::ReopenOnlyWithoutConfig, cutover(), "I14"),
         mutant("M4 joins after leaving", AgentRule::RefuseAfterLeaving, cutover(), "I14"),

@@ -252,6 +252,7 @@ fn an_import_never_has_two_writable_sides() {
     holds("an import's cutover");
     holds("an import is reverted");
     are_found(&[
+        "M2 ignores a write path",
         "M3 founds before the final set",
         "M4 reopens after founding",
         "M4 joins after leaving",
