@@ -10,7 +10,7 @@ use crate::{
     ANSWER_TIMEOUT, Agents, Attempt, Failure, Outcome, REQUEST_TIMEOUT, ask, ask_each, execute, leader,
     status, switch_over, wait_until,
 };
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use xenon_api::{AdoptRequest, NodeStatus, Operation, Request, Response};
 use xenon_diagnosis::{NotReady, not_ready};
 use xenon_election::NodeId;
@@ -20,6 +20,8 @@ use xenon_plan::import::Obstacle;
 const FACTS_TIMEOUT: Duration = Duration::from_secs(20);
 /// Longer than the agent's own limit.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(100);
+/// Each attempt can cost the clients a pause.
+const HANDOVER_ATTEMPTS_MAX: u32 = 3;
 
 /// The servers to adopt, and what follows from their state.
 #[derive(Debug)]
@@ -191,9 +193,29 @@ impl<A: Agents> Run<'_, A> {
             if let Some(obstacle) = facts(self.agents, self.primary).await?.switchover_obstacles().next() {
                 return Err(Failure::new(obstacle.what).hint(obstacle.remedy));
             }
-            switch_over(self.agents, self.primary, own.view_id, None, self.limit).await?;
+            self.hand_over(own.view_id).await?;
         }
         self.wait_for_members().await.map(drop)
+    }
+
+    /// A statement that has only just begun to wait for a lock can abort a handover, and the clients that the formation
+    /// has disconnected may have left locks of XA transactions. By the next attempt it counts as a blocker, and is waited for.
+    async fn hand_over(&self, term: u64) -> Outcome {
+        let until = Instant::now() + self.limit;
+        let mut attempts = 1;
+        loop {
+            let wait = until.saturating_duration_since(Instant::now());
+            let Err(failure) = switch_over(self.agents, self.primary, term, None, wait).await else {
+                return Ok(());
+            };
+            let still_leads =
+                status(self.agents, self.primary).await.is_ok_and(|it| it.leads() && it.view_id == term);
+            if !still_leads || attempts == HANDOVER_ATTEMPTS_MAX || Instant::now() >= until {
+                return Err(failure);
+            }
+            self.agents.note(&format!("trying the switchover again: {}", failure.what()));
+            attempts += 1;
+        }
     }
 
     /// Waits until there is a primary whose commits wait for a replica, and all others follow it. Returns the primary.

@@ -74,14 +74,7 @@ fn adopt(options: Options) -> Result<()> {
         ensure!(steps.contains("replicate by GTIDs") && steps.matches("switch over").count() <= 1, "{steps}");
         ensure!(servers.cluster.status(0).await?.cluster.is_none(), "the dry run has formed a cluster");
 
-        let pause = match servers.adopt().await {
-            // The reconnecting clients can leave prepared XA transactions, whose row locks prevent the switchover.
-            Err(error) if error.to_string().contains("running statements did not end") => {
-                servers.workload.wait_for_progress(&servers.cluster, HEALS).await?;
-                servers.adopt().await?
-            }
-            pause => pause?,
-        };
+        let pause = servers.adopt().await?;
         println!("longest write pause: {pause:.2?}");
         let again = servers.run("--dry-run")?;
         ensure!(again.contains("form a cluster already"), "{again}");
