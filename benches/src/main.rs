@@ -8,6 +8,7 @@ mod chart;
 mod client_port;
 mod commit_cost;
 mod flow_control;
+mod importing;
 mod load;
 mod long_statement;
 mod moving;
@@ -34,7 +35,7 @@ use std::path::{Path, PathBuf};
 use xenon_testkit::{Executables, Flavor, Options};
 
 /// The sections that follow the fault tables, in page order.
-const SECTIONS: [&str; 15] = [
+const SECTIONS: [&str; 16] = [
     "saturation-mariadb",
     "flow-control",
     "saturation-switchover",
@@ -49,6 +50,7 @@ const SECTIONS: [&str; 15] = [
     "rejoin",
     "archive",
     "moving",
+    "large-import",
     "status",
 ];
 
@@ -90,6 +92,9 @@ struct Arguments {
     /// Megabytes of rows in the smaller backup of `archive` and import of `import-memory`. The larger one has ten times as much.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     backup_mb: u32,
+    /// Megabytes of rows in `large-import`. `--only import-speed` measures just its copies into one node.
+    #[arg(long, default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    import_mb: u32,
     /// CPU-bound background threads per core during all measurements.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=64))]
     busy: u32,
@@ -115,6 +120,7 @@ fn section_of(name: &str) -> &str {
         "busy" | "slow-disk" | "distance" => "pressure",
         "rewind" => "rejoin",
         "sites" | "moving-in" | "import-memory" => "moving",
+        "import-speed" | "import-load" => "large-import",
         name if flow_control::Case::ALL.iter().any(|case| case.name() == name) => "flow-control",
         name => name,
     }
@@ -182,6 +188,7 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
             "rejoin" => Box::pin(rejoin::measure(&mut page, arguments.only == ["rewind"])).await,
             "archive" => Box::pin(archive::measure(&mut page, arguments, options)).await,
             "moving" => moving::measure(&mut page, arguments),
+            "large-import" => importing::measure(&mut page, arguments),
             _ => status_latency::measure(&mut page, options).await,
         };
         page.keep(name, done);

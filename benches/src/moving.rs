@@ -46,7 +46,7 @@ pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
             keep("commit latency with 60 ms and with 0 ms", commit_latency(&options));
         }
         if arguments.wants_part("moving", "moving-in") {
-            keep("cutover, write pause", repeat(arguments, || cutover(&options)).map(|it| pause(&it, 5)));
+            keep("cutover, write pause", repeat(arguments, || cutover(&options)).map(|it| pause(&it, 2)));
             keep("adoption, write pause", repeat(arguments, || adoption(&options)).map(|it| pause(&it, 5)));
         }
         if arguments.wants_part("moving", "import-memory") && flavor == Flavor::MySql {
@@ -76,7 +76,10 @@ fn repeat(arguments: &Arguments, once: impl Fn() -> Result<Duration>) -> Result<
 }
 
 /// Runs a measurement on a new cluster whose nodes have hosts of their own.
-fn on_hosts<T: Send>(options: Options, run: impl AsyncFnOnce(LocalCluster) -> Result<T> + Send) -> Result<T> {
+pub(crate) fn on_hosts<T: Send>(
+    options: Options,
+    run: impl AsyncFnOnce(LocalCluster) -> Result<T> + Send,
+) -> Result<T> {
     let mut result = None;
     create_on_hosts(options, async |cluster| {
         result = Some(Box::pin(run(cluster)).await?);

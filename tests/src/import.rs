@@ -16,6 +16,15 @@ pub const GALERA_ON: &str = "wsrep-on=ON";
 const BETWEEN_SERIES: &str =
     "root,app,character_set_server,collation_server,explicit_defaults_for_timestamp,local_infile";
 
+/// The link to the source, and its workload.
+#[derive(Debug, Clone, Copy)]
+pub struct Conditions {
+    /// The round-trip time of the link; zero means no relay in between.
+    pub round_trip: Duration,
+    /// The workload has XA transactions.
+    pub has_xa: bool,
+}
+
 /// An import's source and nodes, with a slow link between them.
 pub struct Import {
     /// The new nodes.
@@ -25,7 +34,7 @@ pub struct Import {
     source: (Node, Account),
     /// The value of `--accept`.
     accepted: Option<&'static str>,
-    _link: SlowLink,
+    link: Option<SlowLink>,
 }
 
 impl Import {
@@ -34,9 +43,23 @@ impl Import {
     /// # Errors
     /// A server does not start.
     pub async fn begin(cluster: LocalCluster, base: &Installation, lines: &[String]) -> Result<Self> {
+        let has_xa = !lines.iter().any(|line| line == GALERA_ON);
+        Self::begin_under(cluster, base, lines, Conditions { round_trip: ROUND_TRIP, has_xa }).await
+    }
+
+    /// Like [`Import::begin`], with another link or workload.
+    ///
+    /// # Errors
+    /// A server does not start.
+    pub async fn begin_under(
+        cluster: LocalCluster,
+        base: &Installation,
+        lines: &[String],
+        conditions: Conditions,
+    ) -> Result<Self> {
         let source = cluster.start_outside(base, lines)?;
         let nodes = 0..cluster.nodes().len();
-        let link = cluster.slow_link(vec![nodes.clone().collect(), vec![OUTSIDE_INDEX]], ROUND_TRIP)?;
+        let link = link(&cluster, conditions.round_trip)?;
         write_login(&cluster, &source.0, &source.1)?;
         cluster.start_agents()?;
         for node in nodes.clone() {
@@ -44,14 +67,34 @@ impl Import {
             cluster.wait_until(COMES_UP, "the node's server answers", answers).await?;
         }
         let servers = Servers::of(&cluster, nodes).and(source.clone());
-        let workload = match lines.iter().any(|line| line == GALERA_ON) {
-            true => Workload::start_without_xa(&servers, 48).await?,
-            false => Workload::start(&servers, 48).await?,
+        let workload = match conditions.has_xa {
+            true => Workload::start(&servers, 48).await?,
+            false => Workload::start_without_xa(&servers, 48).await?,
         };
         let accepted = (base.version != cluster.base().version).then_some(BETWEEN_SERIES);
-        let import = Self { cluster, workload, source, accepted, _link: link };
+        let import = Self { cluster, workload, source, accepted, link };
         import.wait_for_writes().await?;
         Ok(import)
+    }
+
+    /// Replaces the link to the source.
+    ///
+    /// # Errors
+    /// The link cannot be made.
+    pub fn set_round_trip(&mut self, round_trip: Duration) -> Result<()> {
+        self.link = None;
+        self.link = link(&self.cluster, round_trip)?;
+        Ok(())
+    }
+
+    /// Returns the source's address and files.
+    pub fn source_node(&self) -> Node {
+        self.source.0.clone()
+    }
+
+    /// Returns the source's administrator.
+    pub fn source_account(&self) -> Account {
+        self.source.1.clone()
     }
 
     /// Chooses the account with which the agents log in at the source.
@@ -155,6 +198,14 @@ impl Import {
         self.workload.resume();
         Ok(summary)
     }
+}
+
+fn link(cluster: &LocalCluster, round_trip: Duration) -> Result<Option<SlowLink>> {
+    if round_trip.is_zero() {
+        return Ok(None);
+    }
+    let nodes = (0..cluster.nodes().len()).collect();
+    cluster.slow_link(vec![nodes, vec![OUTSIDE_INDEX]], round_trip).map(Some)
 }
 
 /// Returns the path of the login at the source.
