@@ -1,6 +1,6 @@
 //! The requests and the status of an import from a server that has no agent.
 
-use crate::SourceLogin;
+use crate::{CopyMethod, SourceLogin};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use xenon_election::NodeId;
@@ -34,8 +34,12 @@ pub enum ImportRequest {
         #[serde(default)]
         accept: Vec<String>,
     },
-    /// Begins to compare this node's tables with the source's.
-    Verify,
+    /// Begins to compare this node's rows, definitions and accounts with the source's.
+    Verify {
+        /// The databases, objects and users whose definitions may differ.
+        #[serde(default)]
+        accept: Vec<String>,
+    },
     /// M2 to M4, on the founder: closes the source, and founds the cluster.
     CutOver {
         /// Only checks.
@@ -83,7 +87,7 @@ impl ImportRequest {
         match self {
             Self::Check { .. } | Self::CheckNode { .. } => "import check",
             Self::Start { .. } | Self::Join { .. } => "import start",
-            Self::Verify => "import verify",
+            Self::Verify { .. } => "import verify",
             Self::CutOver { .. } | Self::Reach { .. } | Self::Resume => "import cutover",
             Self::Abort | Self::Leave { .. } => "import abort",
             Self::Revert => "import revert",
@@ -112,6 +116,9 @@ pub struct ImportPlan {
     pub witnesses: Vec<NodeId>,
     /// The limit of each node's copy, in MiB a second; 0 means none.
     pub throttle_mib_s: u32,
+    /// The names of the risks that the operator takes. `None` if an older agent has begun the import.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<Vec<String>>,
     /// The estimated size of the source's rows.
     pub row_bytes: u64,
     /// The account can close and open the source.
@@ -200,8 +207,20 @@ pub struct ImportStatus {
     pub donor: Option<NodeId>,
     /// The bytes that the running copy has loaded.
     pub bytes_done: u64,
-    /// The expected size of the copy. It is corrected after each table.
+    /// The expected size of the copy. It is corrected as the copy proceeds.
     pub bytes_total: u64,
+    /// The loaded bytes of a logical copy that have been read back and compared.
+    #[serde(default)]
+    pub bytes_checked: u64,
+    /// The method of the running copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub method: Option<CopyMethod>,
+    /// The seconds that the running copy will still take, if they can be estimated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub eta_s: Option<u64>,
+    /// A danger to the running copy that an operator can still avert.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// The seconds by which this node is behind the source, while it follows.
     pub lag_s: Option<u64>,
     /// The reason why the import makes no progress.
@@ -226,12 +245,12 @@ pub struct ImportStatus {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "result", rename_all = "kebab-case")]
 pub enum Verification {
-    /// All tables are equal.
+    /// All tables, definitions and accounts are equal.
     Equal {
         /// The number of tables.
         tables: usize,
     },
-    /// Tables differ.
+    /// Rows, definitions or accounts differ.
     Different {
         /// A description of each difference.
         differences: Vec<String>,

@@ -65,6 +65,12 @@ pub async fn left_out_by_clone(client: &MysqlClient, deadline: Duration) -> Resu
     tables_of(client, "looking for tables that CLONE leaves out", condition, deadline).await
 }
 
+/// Returns whether the server has MEMORY tables, whose rows no physical method copies.
+pub async fn has_memory_tables(client: &MysqlClient, deadline: Duration) -> Result<bool, SqlError> {
+    let condition = |_: &Dialect| "ENGINE = 'MEMORY'".to_owned();
+    Ok(tables_of(client, "looking for MEMORY tables", condition, deadline).await?.count > 0)
+}
+
 /// Lists the user tables of third-party engines, whose files the backup tools do not copy. mariadb-backup also fails on
 /// a table outside InnoDB whose name has a backtick, because it locks such tables without escaping their names.
 async fn left_out_by_stream(client: &MysqlClient, deadline: Duration) -> Result<UncopiedTables, SqlError> {

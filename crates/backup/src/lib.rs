@@ -43,6 +43,7 @@ pub use backup_dir::take::{
     BackupPhase, BackupProgress, BackupRequest, abandon_backup, check_backup_source, check_backup_target,
     take_backup,
 };
+pub use clone::give_way::schema_change_waits;
 pub use clone::progress::CopyProgress;
 pub use clone::{CloneFrom, CloneLimits, CloneRequest, Cloned, Donor, clone_data};
 pub use data_dir::external::ExternalFiles;
@@ -53,13 +54,18 @@ pub use data_dir::required_keys::check_keys;
 pub use data_dir::{
     DirectorySize, check_complete, chown_like, dir_facts, strip_identity, sync_all, sync_generated_files,
 };
-pub use donor::{UncopiedTables, clone_obstacle, files_outside, left_out_by_clone, physical_copy_obstacle};
+pub use donor::{
+    UncopiedTables, clone_obstacle, files_outside, has_memory_tables, left_out_by_clone,
+    physical_copy_obstacle,
+};
 pub use error::CopyError;
 pub use logical::accounts::AccountName;
+pub use logical::comparison::{Checksums, Exemptions};
 pub use logical::dump::{DumpRequest, Dumped, dump_tables};
 pub use logical::export::Export;
-pub use logical::import::{Checksums, ImportCopy, ImportProgress, import_data, remove_import};
+pub use logical::import::{ImportCopy, import_data, remove_import};
 pub use logical::load::Load;
+pub use logical::node_accounts::keep_node_accounts;
 pub use logical::rehearsal::{
     LockedTable, Rehearsal, locked_tables, rehearse_definitions, rehearse_snapshot,
 };

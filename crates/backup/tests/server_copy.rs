@@ -407,7 +407,8 @@ async fn explains_invalid_clone_requests() {
 /// A file in the place of the archivers' directory fails them as a full disk does.
 async fn uses_another_method_after_a_full_disk(server: &Server, work: &Path) {
     server.sql("DROP TABLE d.m, d.c").await;
-    let method = async || backup_method(&server.mysql_client, &BackupToolPaths::default()).await.unwrap();
+    let tools = BackupToolPaths { bindir: PathBuf::new(), mysqld: server.options.mysqld.clone() };
+    let method = async || backup_method(&server.mysql_client, &tools).await.unwrap();
     assert_eq!(method().await, CopyMethod::Clone);
     let archive = server.data_dir().join("#ib_archive");
     std::fs::remove_dir_all(&archive).unwrap();
@@ -420,7 +421,7 @@ async fn uses_another_method_after_a_full_disk(server: &Server, work: &Path) {
     };
     let progress = progress();
     tokio::select! {
-        cloned = clone_data(&server.mysql_client, &failing, &progress, pending()) => _ = cloned.unwrap_err(),
+        cloned = clone_data(&server.mysql_client, &failing, &progress, pending()) => assert!(cloned.is_err()),
         () = writes => {}
     }
     std::fs::remove_file(&archive).unwrap();

@@ -3,15 +3,18 @@
 
 use crate::support::{ADMIN, LONG, Server, client, eventually, is_57, mysql_client_options};
 use mysql_async::prelude::{FromRow, Queryable};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use xenon_backup::{
-    Checksums, CopyError, ImportCopy, ImportProgress, import_data, locked_tables, rehearse_definitions,
+    AccountName, Checksums, CopyError, Exemptions, ImportCopy, import_data, locked_tables,
+    rehearse_definitions,
 };
 use xenon_mysql::{Applied, MysqlClient, MysqlClientOptions, PeerTls};
+use xenon_plan::import::ImportProgress;
 use xenon_plan::observation::SourceAddress;
 
 /// A source, and the node that imports it.
@@ -25,6 +28,10 @@ struct Pair {
 
 async fn one<T: FromRow + Send + 'static>(server: &Server, sql: &str) -> T {
     server.client().await.query_first(sql).await.unwrap().unwrap()
+}
+
+fn kept_accounts() -> BTreeSet<AccountName> {
+    [(ADMIN, "%"), ("root", "localhost")].map(|(user, host)| (user.to_owned(), host.to_owned())).into()
 }
 
 impl Pair {
@@ -68,12 +75,11 @@ impl Pair {
         let node = &self.node.mysql_client;
         node.control(LONG).await.unwrap().remove_channel(LONG).await.unwrap();
         self.node.sql(node.server_dialect(LONG).await.unwrap().keywords().reset_binlog).await;
-        let kept =
-            [(ADMIN, "%"), ("root", "localhost")].map(|(user, host)| (user.to_owned(), host.to_owned()));
+        let position = watch::Sender::default();
         Box::pin(import_data(
             &self.mover,
             node,
-            ImportCopy { kept_accounts: kept.into(), throttle_mib_s, progress },
+            ImportCopy { kept_accounts: kept_accounts(), throttle_mib_s, progress, position },
         ))
         .await
     }
@@ -99,7 +105,13 @@ impl Pair {
             self.node.mysql_client.observe(LONG).await.map(|it| it.replication)
         );
         control.stop_replication(LONG).await.unwrap();
-        assert_eq!(checksums.compare(&self.node.mysql_client).await.unwrap(), [""; 0]);
+        assert_eq!(self.differences(checksums, &[]).await, [""; 0]);
+    }
+
+    async fn differences(&self, checksums: Checksums, accepted: &[&str]) -> Vec<String> {
+        let accepted = accepted.iter().map(|name| (*name).to_owned()).collect();
+        let exempt = Exemptions { kept_accounts: kept_accounts(), accepted };
+        checksums.compare(&self.node.mysql_client, exempt).await.unwrap()
     }
 
     /// Creates a table of 1,000 rows.
@@ -159,8 +171,9 @@ async fn copies_a_managed_server(pair: &Pair) {
     pair.create_large("large", "InnoDB", 3_000).await;
     let (progress, seen) = watch::channel(ImportProgress::default());
     let notes = pair.import(0, progress).await.unwrap().join("\n");
-    let ImportProgress { done, total } = *seen.borrow();
+    let ImportProgress { done, total, checked } = *seen.borrow();
     assert_eq!(total, Some(done));
+    assert!(checked > done / 2 && checked <= done, "{checked} of {done}");
     assert!(notes.contains("'rdsadmin'@'localhost' belongs to the provider"), "{notes}");
     assert_eq!(one::<u32>(node, "SELECT COUNT(*) FROM mysql.user WHERE User = 'rdsadmin'").await, 0);
     if pair.is_mariadb {

@@ -91,13 +91,15 @@ pub(crate) fn warnings(cx: &Context, import: Option<&ImportStatus>) -> Vec<Warni
         });
     }
     let Some(import) = import else { return all };
-    all.extend(import.problem.iter().map(|problem| Code::ImportStalled.warning(problem)));
+    all.extend(import.problem.iter().chain(&import.warning).map(|text| Code::ImportStalled.warning(text)));
     all.extend(import.divergence.iter().map(|divergence| Code::ImportDiverged.warning(divergence)));
     if let (ImportPhase::Following, Some(Verification::Different { differences })) =
         (import.phase, &import.verification)
     {
-        let text =
-            format!("{} table(s) differ from {source}; see: xenoncli import status", differences.len());
+        let text = format!(
+            "{} table(s) or other object(s) differ from {source}; see: xenoncli import status",
+            differences.len()
+        );
         all.push(Code::ImportDiverged.warning(text));
     }
     all

@@ -9,6 +9,7 @@ mod method;
 mod policy;
 mod stuck;
 
+pub(crate) use donor::can_clone;
 pub use donor::{Candidate, NoDonor, Recipient, choose};
 pub use method::{BackupToolInfo, CopyEndpoint, CopyMethod, NoCopyMethod, choose_copy_method};
 pub use policy::{ClusterHealth, Denial, Permit, RebuildReason, permit, retry_delay_s, space_needed};
@@ -125,6 +126,9 @@ pub struct Journal {
     /// For a restore, the backup directory that replaces the donor.
     #[serde(default)]
     pub backup: Option<String>,
+    /// M1: the import whose physical copy this is. Its donor is the source or the founder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import: Option<Uuid>,
     /// The requested copy method; `None` selects the first possible one.
     #[serde(default)]
     pub wanted: Option<CopyMethod>,

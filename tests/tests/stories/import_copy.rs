@@ -3,10 +3,12 @@
 use anyhow::{Context, Result, ensure};
 use std::time::SystemTime;
 use xenon_api::ImportStatus;
-use xenon_testkit::{Account, Flavor, random_text};
+use xenon_testkit::{Account, Flavor, Sql, random_text};
 use xenon_tests::import::{Import, login_file};
 use xenon_tests::sites::RECOVERS;
 use xenon_tests::{HEALS, create_on_hosts, options_of, spawn_xenoncli, wait_for_success, xenoncli};
+
+const TABLE_BYTES: u64 = 40_000_000;
 
 fn importing(
     flavor: Flavor,
@@ -77,9 +79,51 @@ fn nightly_mysql_stops_on_permanent_errors() -> Result<()> {
     importing(Flavor::MySql, 1, stops_on_permanent_errors)
 }
 
-/// Imports with a new account, and returns how often the source has sent a large table.
+/// The source's logs expire during a slow copy, which says so, and ends when they are gone.
+async fn watches_the_logs(import: &Import) -> Result<()> {
+    let mut source = import.source_admin().await?;
+    create_bulk(&mut source).await?;
+    source.rows::<mysql_async::Row>("ANALYZE TABLE app.bulk", HEALS).await?;
+    import.run_from_source("start", &["--no-wait", "--throttle", "1"])?;
+    import.wait_for(0, "estimates its time", |it| it.bytes_done > 4 << 20 && it.eta_s.is_some()).await?;
+    let status = import.cluster.status(0).await?.import.context("no import")?;
+    ensure!(status.bytes_total.abs_diff(TABLE_BYTES) < TABLE_BYTES / 4, "{status:?}");
+    source.run("SET GLOBAL binlog_expire_logs_seconds = 10", HEALS).await?;
+    import.wait_for(0, "warns of the expiry", |it| it.warning.is_some()).await?;
+    source.run("FLUSH BINARY LOGS", HEALS).await?;
+    let has_stopped = async || {
+        import.source_admin().await?.run("PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY", HEALS).await?;
+        let status = import.cluster.status(0).await?.import.context("no import")?;
+        ensure!(status.is_stopped && status.problem.is_some_and(|text| text.contains("has purged")));
+        Ok(())
+    };
+    wait_for_success(&import.cluster, HEALS, "the copy stops", has_stopped).await?;
+    source.run("SET GLOBAL binlog_expire_logs_seconds = 0", HEALS).await?;
+    import.run_from_source("start", &[]).map(drop)
+}
+
+#[test]
+fn mariadb_watches_the_logs_during_the_copy() -> Result<()> {
+    importing(Flavor::MariaDb, 1, watches_the_logs)
+}
+
+#[test]
+fn nightly_mysql_watches_the_logs_during_the_copy() -> Result<()> {
+    importing(Flavor::MySql, 1, watches_the_logs)
+}
+
+async fn create_bulk(source: &mut Sql) -> Result<()> {
+    source.run("CREATE TABLE app.bulk (id INT PRIMARY KEY, body MEDIUMTEXT)", HEALS).await?;
+    for id in 0..100 {
+        source
+            .run(&format!("INSERT INTO app.bulk VALUES ({id}, REPEAT('x', {}))", TABLE_BYTES / 100), HEALS)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Imports with a new account, and returns how often the source has sent a large table for the copy and the comparison.
 async fn count_copies(import: &Import, is_known_on_nodes: bool) -> Result<u64> {
-    const TABLE_BYTES: u64 = 40_000_000;
     let mut source = import.source_admin().await?;
     let account = Account { user: "mover".to_owned(), password: random_text(20) };
     source.run(&format!("CREATE USER mover IDENTIFIED BY '{}'", account.password), HEALS).await?;
@@ -92,26 +136,21 @@ async fn count_copies(import: &Import, is_known_on_nodes: bool) -> Result<u64> {
             node.run("CREATE USER mover IDENTIFIED BY 'another password'", HEALS).await?;
         }
     }
-    source.run("CREATE TABLE app.bulk (id INT PRIMARY KEY, body MEDIUMTEXT)", HEALS).await?;
-    for id in 0..100 {
-        source
-            .run(&format!("INSERT INTO app.bulk VALUES ({id}, REPEAT('x', {}))", TABLE_BYTES / 100), HEALS)
-            .await?;
-    }
+    create_bulk(&mut source).await?;
     let mut sent = async || source.row::<(String, u64)>("SHOW GLOBAL STATUS LIKE 'Bytes_sent'", HEALS).await;
     let before = sent().await?.1;
     import.run_from_source("start", &["--accept", "mover", "--no-wait"])?;
     import.wait_until_following().await?;
+    xenoncli(&import.cluster, 0, &["import", "verify"])?;
     let bytes = sent().await?.1 - before;
     println!("the source has sent {bytes} bytes");
-    xenoncli(&import.cluster, 0, &["import", "verify"])?;
     Ok(bytes / TABLE_BYTES)
 }
 
 #[test]
 fn nightly_three_nodes_read_the_source_once() -> Result<()> {
     importing(Flavor::MySql, 3, async |import| {
-        ensure!(count_copies(import, false).await? == 1);
+        ensure!(count_copies(import, false).await? == 2);
         Ok(())
     })
 }
@@ -119,7 +158,7 @@ fn nightly_three_nodes_read_the_source_once() -> Result<()> {
 #[test]
 fn nightly_a_node_reads_the_source_if_the_first_refuses_it() -> Result<()> {
     importing(Flavor::MariaDb, 2, async |import| {
-        ensure!(count_copies(import, true).await? == 2);
+        ensure!(count_copies(import, true).await? == 4);
         Ok(())
     })
 }

@@ -56,6 +56,8 @@ mod hung_at_startup;
 mod hung_commits;
 mod import;
 mod import_copy;
+mod import_definitions;
+mod import_physical;
 mod import_settings;
 mod imported_dump;
 mod interrupted_shutdown;

@@ -80,6 +80,7 @@ pub(super) async fn leave(cx: &Context, slot: &mut Option<Import>, id: Uuid) -> 
     };
     reopen_after_failed_cutover(&mut import.host(cx)).await?;
     import.follower.cancel().await;
+    super::physical::end(cx).await?;
     let server = cx.mysql_client.observe(TIMEOUT).await.map_err(local_failure)?;
     if !import.record.is_copied && server.executed.without_uuid(&server.server_uuid).is_empty() {
         let removed =

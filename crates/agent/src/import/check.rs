@@ -1,23 +1,23 @@
 //! Checks a source against every node. Nothing here changes anything.
 
 use super::source::Source;
-use super::{TIMEOUT, ask_others, local_failure, reverted};
+use super::{TIMEOUT, ask_others, local_failure, physical, reverted};
 use crate::io::Context;
 use crate::io::host::RealHost;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use xenon_api::{
-    FormationFacts, ImportCheck, ImportPhase, ImportRequest, NodeStatus, Refusal, Reply, Request, Response,
-    SourceLogin,
+    FormationFacts, ImportCheck, ImportPhase, ImportPlan, ImportRequest, NodeStatus, Refusal, Reply, Request,
+    Response, SourceLogin,
 };
 use xenon_election::NodeId;
 use xenon_mysql::settle_tls;
 use xenon_node::Host;
 use xenon_plan::import::write_paths::Closing;
-use xenon_plan::import::{ImportFacts, Obstacle, Risk, assess, unaccepted};
+use xenon_plan::import::{ImportFacts, Obstacle, Risk, assess, favours_physical_copy, unaccepted};
 
 /// Listing the tables of a large server takes long.
-const FACTS_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const FACTS_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A node of the future cluster.
@@ -98,7 +98,7 @@ pub(super) fn unexpected(node: &NodeId) -> Refusal {
 }
 
 /// Asks any node, this one included.
-async fn call(cx: &Context, id: &NodeId, request: Request) -> Result<Response, Refusal> {
+pub(super) async fn call(cx: &Context, id: &NodeId, request: Request) -> Result<Response, Refusal> {
     match RealHost::new(cx, None).call(id, request, TIMEOUT).await {
         Ok(Reply::Ok(response)) => Ok(response),
         Ok(Reply::Refused(refusal)) => Err(refusal),
@@ -187,6 +187,14 @@ pub(super) async fn this_node(
                 "change that on the source, or restore a physical backup of it on each node first",
             );
         }
+        if new.dialect.has_clone() && favours_physical_copy(&old, 0) {
+            let obstacle = physical::source_obstacle(&source, &old, &new).await;
+            found.notes.push(match obstacle.map_err(|error| source.failure(error))? {
+                Some(why) => format!("the source is copied over SQL, which is slower than CLONE: {why}"),
+                None => "the source allows CLONE, which survives schema changes and short network failures"
+                    .to_owned(),
+            });
+        }
         let needed = old.row_bytes + old.index_bytes;
         let space = RealHost::new(cx, Some(new.variable("datadir").into())).disk_space().await;
         if let Some(space) = space.ok().filter(|space| space.free_bytes < needed) {
@@ -259,6 +267,31 @@ async fn collisions(cx: &Context, source: &Source, node: &ImportFacts) -> Result
         }
     }
     Ok(risks)
+}
+
+/// Refuses if a setting or an account has come to differ since the start, as after a restart that undid a `SET GLOBAL`.
+pub(super) async fn require_accepted(
+    cx: &Context,
+    plan: &ImportPlan,
+    accepted: &[String],
+) -> Result<(), Refusal> {
+    let request = ImportRequest::CheckNode { source: plan.source.clone() };
+    let (own, others) =
+        tokio::join!(this_node(cx, &plan.source), ask_others(cx, &plan.nodes, request, CHECK_TIMEOUT));
+    let mut found = vec![(cx.me.clone(), unaccepted(&own?.0.risks, accepted))];
+    for (id, answer) in others {
+        let Response::ImportCheck(other) = answer? else { return Err(unexpected(&id)) };
+        found.push((id, unaccepted(&other.risks, accepted)));
+    }
+    let (whats, remedies): (Vec<_>, Vec<_>) =
+        attributed(&found).into_iter().map(|it| (it.what, it.remedy)).unzip();
+    if whats.is_empty() {
+        return Ok(());
+    }
+    Err(Refusal::new(
+        format!("{}. Nothing was changed", whats.join("; ")),
+        format!("{}. To add --accept, repeat xenoncli import start", remedies.join("; ")),
+    ))
 }
 
 /// Turns obstacles into one refusal.

@@ -1,4 +1,4 @@
-//! Lets the other nodes copy from the founder, so that the source is read only once.
+//! Lets the other nodes copy from the founder and compare themselves with it, so that the source is read only once.
 //!
 //! The founder writes no GTID of its own (M1), so each of its snapshots is at a position of the source. It also has the
 //! import's account. A node that cannot copy from it reads the source instead.
@@ -8,8 +8,8 @@ use super::{Import, SEE_STATUS, TIMEOUT};
 use crate::io::Context;
 use anyhow::{Result, anyhow, bail};
 use std::time::Duration;
-use xenon_api::{Refusal, SourceLogin};
-use xenon_backup::{ImportCopy, import_data, logical_copy_obstacle};
+use xenon_api::{MysqlStatus, NodeStatus, Refusal, SourceLogin};
+use xenon_backup::logical_copy_obstacle;
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
 use xenon_mysql::{MysqlClient, MysqlClientOptions, PeerTls};
@@ -21,10 +21,11 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(80);
 
 /// The founder's server, which has a whole copy.
 pub(super) struct Donor {
-    address: String,
+    pub(super) id: NodeId,
+    pub(super) server: MysqlStatus,
     login: SourceLogin,
     /// The differences between its copy and the source.
-    notes: Vec<String>,
+    pub(super) notes: Vec<String>,
 }
 
 impl Import {
@@ -45,33 +46,32 @@ impl Donor {
         login: &SourceLogin,
     ) -> Result<Option<Donor>, Refusal> {
         let status = status_of(cx, founder).await?;
-        let import = status
-            .import
-            .ok_or_else(|| Refusal::new(format!("{founder} has left the import"), SEE_STATUS))?;
+        let import = status.import.as_ref();
+        let import =
+            import.ok_or_else(|| Refusal::new(format!("{founder} has left the import"), SEE_STATUS))?;
         let is_ready = import.problem.is_none() && import.lag_s.is_some_and(|lag_s| lag_s <= LAG_MAX_S);
-        Ok(is_ready.then(|| Donor {
-            address: status.mysql.address,
-            login: login.clone(),
-            notes: import.notes,
-        }))
+        Ok(is_ready.then(|| Donor::of(status, login)))
     }
 
-    /// Copies the founder's data into this node's server, and returns the notes of both copies.
-    pub(super) async fn copy(self, cx: &Context, options: ImportCopy) -> Result<Vec<String>> {
+    pub(super) fn of(founder: NodeStatus, login: &SourceLogin) -> Donor {
+        let notes = founder.import.map(|import| import.notes).unwrap_or_default();
+        Donor { id: founder.id, server: founder.mysql, login: login.clone(), notes }
+    }
+
+    /// Returns a client that can read all tables.
+    pub(super) async fn reader(&self, cx: &Context) -> Result<MysqlClient> {
         let client = self.client(cx).await?;
         // If the founder has kept an account of this name, that one may not see everything.
         if logical_copy_obstacle(&client, CHECK_TIMEOUT).await?.is_some() {
             bail!("the import's account cannot copy all tables there");
         }
-        let mut notes = import_data(&client, &cx.mysql_client, options).await?;
-        notes.retain(|note| !self.notes.contains(note));
-        Ok([self.notes, notes].concat())
+        Ok(client)
     }
 
     /// The connection is protected like the replication between the nodes.
-    async fn client(&self, cx: &Context) -> Result<MysqlClient> {
-        let endpoint: Endpoint =
-            self.address.parse().map_err(|_| anyhow!("'{}' is no address", self.address))?;
+    pub(super) async fn client(&self, cx: &Context) -> Result<MysqlClient> {
+        let address = &self.server.address;
+        let endpoint: Endpoint = address.parse().map_err(|_| anyhow!("'{address}' is no address"))?;
         let host = cx.server_host(endpoint.host());
         let port = endpoint.port();
         let falls_back = cx.replication_tls == PeerTls::Preferred

@@ -1,20 +1,23 @@
 //! M1: copies the source, follows it, and compares the tables, while the node has no cluster.
 
+use super::copy::{CopyState, Order, copy};
 use super::donor::Donor;
+use super::physical::PhysicalFailure;
 use super::rehearsal::cause_of;
 use super::source::Source;
-use super::verify::verify;
+use super::verify::{Comparison, verify};
 use super::{CHANNEL_TIMEOUT, Import, SEE_STATUS, TIMEOUT, ask_node, is_due, local_failure};
 use crate::io::Context;
-use anyhow::{Result, bail};
+use anyhow::Result;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use xenon_api::{EventKind, Refusal, Verification};
-use xenon_backup::{CopyError, ImportCopy, ImportProgress, import_data};
+use xenon_backup::{CopyError, Exemptions};
 use xenon_gtid::GtidSet;
 use xenon_mysql::{Applied, Control};
+use xenon_plan::import::ImportProgress;
 use xenon_plan::observation::{ReceiverState, Replication};
 
 /// The least pause after a failed copy. A longer attempt is followed by a pause of its own length, to spare the source.
@@ -24,6 +27,8 @@ const BUSY_SOURCE_PAUSE: Duration = Duration::from_secs(15);
 /// Each copy that has burdened the source in vain multiplies the pause by this.
 const PAUSE_FACTOR: u32 = 4;
 const COPY_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// After this many failed physical copies, the node copies logically.
+const PHYSICAL_ATTEMPTS_MAX: u32 = 3;
 /// The source cannot send the binary log from the node's position. MySQL 8.0 reports the second number.
 const POSITION_REJECTED: [u32; 2] = [1236, 13114];
 const RESTART_INTERVAL: Duration = Duration::from_secs(3);
@@ -42,6 +47,8 @@ enum Outcome {
 pub(super) struct Follower {
     job: JoinSet<Outcome>,
     progress: watch::Sender<ImportProgress>,
+    copy_state: watch::Sender<CopyState>,
+    physical_failures: u32,
     /// The failure of the last copy.
     failure: Option<Refusal>,
     retry_at: Option<Instant>,
@@ -64,6 +71,10 @@ impl Follower {
 
     pub(super) fn progress(&self) -> ImportProgress {
         *self.progress.borrow()
+    }
+
+    pub(super) fn copy_state(&self) -> CopyState {
+        self.copy_state.borrow().clone()
     }
 
     pub(super) fn resume(&mut self) -> String {
@@ -94,6 +105,18 @@ impl Follower {
             pause.as_secs()
         );
         self.failure = Some(Refusal::new(what, hint));
+    }
+
+    /// Schedules another physical copy, or else the logical one.
+    fn on_physical_failure(&mut self, cx: &Context, error: &anyhow::Error, may_pass: bool, took: Duration) {
+        self.physical_failures = if may_pass { self.physical_failures + 1 } else { PHYSICAL_ATTEMPTS_MAX };
+        if self.physical_failures < PHYSICAL_ATTEMPTS_MAX {
+            return self.postpone(error, took);
+        }
+        self.progress.send_replace(ImportProgress::default());
+        self.failure = None;
+        let text = format!("import: the physical copy has failed, so this node makes a logical one: {error}");
+        cx.events.push(EventKind::Warning, text);
     }
 
     pub(super) fn reconnect(&mut self) {
@@ -149,22 +172,32 @@ impl Import {
                 return Ok(());
             }
         }
-        let options = ImportCopy {
+        let order = Order {
+            plan: self.record.plan.clone(),
+            source: self.source.clone(),
+            donor,
             kept_accounts: self.record.kept_accounts.clone(),
-            throttle_mib_s: self.record.plan.throttle_mib_s,
+            may_be_physical: self.follower.physical_failures < PHYSICAL_ATTEMPTS_MAX,
             progress: self.follower.progress.clone(),
+            state: self.follower.copy_state.clone(),
         };
         let cx = Arc::clone(cx);
-        let source = self.source.clone();
         self.follower.job.spawn(async move {
             let began = Instant::now();
-            Outcome::Copied(Box::pin(copy(&cx, &source, donor, options)).await, began.elapsed())
+            Outcome::Copied(Box::pin(copy(&cx, order)).await, began.elapsed())
         });
         Ok(())
     }
 
     async fn on_outcome(&mut self, cx: &Context, outcome: Outcome) -> Result<(), Refusal> {
         self.follower.retry_at = None;
+        self.follower.copy_state.send_replace(CopyState::default());
+        if let Outcome::Copied(Err(error), took) = &outcome
+            && let Some(PhysicalFailure { may_pass, .. }) = error.downcast_ref()
+        {
+            self.follower.on_physical_failure(cx, error, *may_pass, *took);
+            return Ok(());
+        }
         match outcome {
             Outcome::Copied(Ok(notes), took) => {
                 let text = format!("import: the copy is complete and verified, after {} s", took.as_secs());
@@ -288,7 +321,7 @@ impl Import {
             let what = format!("{} table(s) or other object(s) differ from the source's", differences.len());
             return Err(Refusal::new(
                 what,
-                "repair them and repeat xenoncli import verify, or: xenoncli import abort",
+                "repair or accept them, and repeat xenoncli import verify; or: xenoncli import abort",
             ));
         }
         let mut control = own_control(cx).await?;
@@ -303,18 +336,26 @@ impl Import {
         cx.mysql_client.executed(TIMEOUT).await.map_err(local_failure)
     }
 
-    pub(super) async fn begin_verification(&mut self, cx: &Arc<Context>) -> Result<String, Refusal> {
+    pub(super) async fn begin_verification(
+        &mut self,
+        cx: &Arc<Context>,
+        accepted: Vec<String>,
+    ) -> Result<String, Refusal> {
         own_control(cx).await?;
         if !self.record.is_copied {
             return Err(Refusal::new("the copy is not complete", SEE_STATUS));
         }
         if !self.follower.is_busy() {
             let cx = Arc::clone(cx);
-            let source = self.source.clone();
-            let login = self.record.plan.source.clone();
+            let comparison = Comparison {
+                source: self.source.clone(),
+                login: self.record.plan.source.clone(),
+                founder: self.record.copies_from_founder.then(|| self.record.plan.founder.clone()),
+                exempt: Exemptions { kept_accounts: self.record.kept_accounts.clone(), accepted },
+            };
             let before = self.record.verification.clone();
             self.follower.job.spawn(async move {
-                Outcome::Verified(match (Box::pin(verify(&cx, &source, &login)).await, before) {
+                Outcome::Verified(match (Box::pin(verify(&cx, comparison)).await, before) {
                     (Ok(result), _) => result,
                     // A failed comparison does not clear a known difference.
                     (Err(_), Some(known @ Verification::Different { .. })) => known,
@@ -345,24 +386,4 @@ fn missing_logs(source: &Source, channel: &Replication) -> Refusal {
         "make the source keep its logs longer, and copy again: run xenoncli import abort, drop the node's databases, \
          and follow xenoncli import check",
     )
-}
-
-async fn copy(
-    cx: &Context,
-    source: &Source,
-    donor: Option<Donor>,
-    options: ImportCopy,
-) -> Result<Vec<String>> {
-    let server = cx.mysql_client.observe(TIMEOUT).await?;
-    // The position is set last, so an earlier attempt has succeeded if the server has another server's GTIDs.
-    if !server.executed.without_uuid(&server.server_uuid).is_empty() {
-        return Ok(Vec::new());
-    }
-    if let Some(donor) = donor {
-        return Box::pin(donor.copy(cx, options)).await;
-    }
-    if let Err(refusal) = source.state().await {
-        bail!("{}", refusal.what);
-    }
-    Ok(import_data(&source.client, &cx.mysql_client, options).await?)
 }

@@ -1,6 +1,6 @@
 //! Performs the IO of the cutover and the revert, whose steps are in `xenon_node::import`.
 
-use super::check::{candidate, status_of, unexpected};
+use super::check::{candidate, require_accepted, status_of, unexpected};
 use super::source::{Source, start_tasks, tasks_of};
 use super::{CHANNEL_TIMEOUT, Import, TIMEOUT, ask_node, ask_others, local_failure};
 use crate::io::Context;
@@ -14,6 +14,9 @@ use xenon_plan::import::SourceState;
 use xenon_plan::import::write_paths::Writers;
 use xenon_plan::observation::SourceAddress;
 use xenon_plan::primary_tasks::PrimaryTasks;
+
+/// A waiting cutover is repeated several times a second, which must not flood the source with checks.
+const SETTINGS_VALID_FOR: Duration = Duration::from_secs(60);
 
 pub(super) struct AgentHost<'a> {
     cx: &'a Context,
@@ -145,6 +148,17 @@ impl ImportHost for AgentHost<'_> {
 
     async fn require_candidate(&self, node: &NodeId) -> Result<(), Refusal> {
         candidate(self.cx, node).await.map(drop)
+    }
+
+    async fn require_accepted_settings(&mut self) -> Result<(), Refusal> {
+        let is_recent = self.import.settings_checked_at.is_some_and(|at| at.elapsed() < SETTINGS_VALID_FOR);
+        // An older agent has compared no settings at the start, and its import must be able to end.
+        let Some(accepted) = &self.plan().accepted else { return Ok(()) };
+        if !is_recent {
+            Box::pin(require_accepted(self.cx, self.plan(), accepted)).await?;
+            self.import.settings_checked_at = Some(Instant::now());
+        }
+        Ok(())
     }
 
     async fn has_any_cluster(&self, timeout: Duration) -> bool {

@@ -5,10 +5,12 @@
 
 mod abort;
 mod check;
+mod copy;
 mod donor;
 mod finish;
 mod follow;
 mod host;
+mod physical;
 mod record;
 mod rehearsal;
 mod source;
@@ -19,6 +21,7 @@ pub(crate) use start::start_from_file;
 
 use crate::input::Input;
 use crate::io::Context;
+use crate::io::copy::{CopyRequest, ImportedCopy};
 use record::Record;
 use source::Source;
 use std::path::Path;
@@ -30,6 +33,7 @@ use xenon_election::{ImportStage, NodeId, Request as Ask};
 use xenon_node::ImportView;
 use xenon_node::import::{WayBack, cut_over, revert};
 use xenon_plan::SqlError;
+use xenon_plan::rebuild::Journal;
 
 const TURN_INTERVAL: Duration = Duration::from_millis(500);
 /// The deadline of a short statement or a request to another agent.
@@ -43,6 +47,10 @@ const SEE_STATUS: &str = "see xenoncli import status";
 pub(crate) struct Importer {
     import: Mutex<Option<Import>>,
     status: watch::Sender<Option<ImportStatus>>,
+    /// The record, for a physical copy, which runs without the lock.
+    record: watch::Sender<Option<Record>>,
+    /// The last refusal of `bootstrap.import-from` by a rehearsal, and its time.
+    rehearsed: watch::Sender<Option<(Instant, Refusal)>>,
 }
 
 /// An import that is not finished.
@@ -54,14 +62,18 @@ struct Import {
     /// The stage at the last turn.
     stage: Option<ImportStage>,
     problem: Option<String>,
+    /// The time when a cutover last found the settings as accepted.
+    settings_checked_at: Option<Instant>,
 }
 
 impl Importer {
     /// Loads the import that an earlier agent has left.
     pub(crate) fn open(dir: &Path) -> anyhow::Result<Importer> {
         let import = Record::load(dir)?.map(Import::new);
-        let status = watch::Sender::new(import.as_ref().map(Import::status));
-        Ok(Importer { import: Mutex::new(import), status })
+        let mut importer = Importer::default();
+        importer.publish(import.as_ref());
+        importer.import = Mutex::new(import);
+        Ok(importer)
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<Option<ImportStatus>> {
@@ -72,6 +84,26 @@ impl Importer {
 
     fn publish(&self, import: Option<&Import>) {
         self.status.send_replace(import.map(Import::status));
+        self.record.send_replace(import.map(|import| import.record.clone()));
+    }
+
+    /// Lets the physical copy of `journal` log in with the import's account, and keep this node's accounts.
+    pub(crate) fn adapt_copy(&self, journal: &Journal, request: &mut CopyRequest) {
+        let record = self.record.borrow();
+        let Some((Record { plan, kept_accounts, .. }, donor)) = record.as_ref().zip(journal.donor.as_ref())
+        else {
+            return;
+        };
+        request.user.clone_from(&plan.source.user);
+        request.password = plan.source.password.expose().into();
+        let mut imported = ImportedCopy { kept_accounts: kept_accounts.clone(), source: None };
+        if donor.id != plan.founder.as_str() {
+            let source = Source::new(&plan.source);
+            request.host = source.address.host;
+            request.tls = source.tls;
+            imported.source = Some(source.client);
+        }
+        request.import = Some(imported);
     }
 }
 
@@ -84,6 +116,7 @@ impl Import {
             leader: WayBack::default(),
             stage: None,
             problem: None,
+            settings_checked_at: None,
         }
     }
 
@@ -97,14 +130,20 @@ impl Import {
             None if self.follower.is_busy() => ImportPhase::Verifying,
             None => ImportPhase::Following,
         };
+        let progress = self.follower.progress();
+        let copy = self.follower.copy_state();
         ImportStatus {
             id: plan.id,
             source: self.source.to_string(),
             nodes: plan.nodes.clone(),
             phase,
             donor: self.donor().cloned(),
-            bytes_done: self.follower.progress().done,
-            bytes_total: self.follower.progress().total.unwrap_or(plan.row_bytes),
+            bytes_done: progress.done,
+            bytes_total: progress.total.unwrap_or(plan.row_bytes),
+            bytes_checked: progress.checked,
+            method: copy.method,
+            eta_s: copy.eta_s,
+            warning: copy.warning,
             lag_s: self.follower.lag_s.filter(|_| phase == ImportPhase::Following),
             problem: self.problem.clone(),
             is_stopped: self.stage.is_none() && self.record.stop.is_some(),
@@ -224,7 +263,7 @@ async fn change(
         (R::Leave { id }, _) => abort::leave(cx, slot, id).await?,
         (R::Abort, Some(_)) => abort::abort(cx, slot).await?,
         (R::Finish, import) => finish::finish(cx, import).await?,
-        (R::Verify, Some(import)) => import.begin_verification(cx).await?,
+        (R::Verify { accept }, Some(import)) => import.begin_verification(cx, accept).await?,
         (R::Reach { id, set, is_final }, Some(import)) if id == import.record.plan.id => {
             return Ok(Response::ImportPosition { executed: import.reach(cx, &set, is_final).await? });
         }

@@ -2,13 +2,15 @@
 
 use super::check::{self, CHECK_TIMEOUT, Checked, require_none};
 use super::record::Record;
+use super::rehearsal::rehearse;
 use super::source::Source;
 use super::{Import, answer, ask_node, ask_others, no_import};
 use crate::io::Context;
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use xenon_api::{EventKind, ImportPlan, ImportRequest, Refusal, Reply, SourceLogin};
 use xenon_dialect::Dialect;
 use xenon_election::NodeId;
@@ -18,6 +20,8 @@ use xenon_node::SINGLE_ACK_VOTERS_MAX;
 
 /// The survey repeats twice a second, which would flood the source with checks.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// A rehearsal starts a temporary server, so one that has failed is repeated less often.
+const REHEARSAL_PAUSE: Duration = Duration::from_secs(120);
 
 /// Starts the import of `bootstrap.import-from`, and returns what a self-forming node is waiting for.
 pub(crate) async fn start_from_file(cx: &Arc<Context>, path: &Path) -> String {
@@ -36,13 +40,30 @@ pub(crate) async fn start_from_file(cx: &Arc<Context>, path: &Path) -> String {
         Ok(source) => source,
         Err(error) => return format!("bootstrap.import-from, {}, is not usable: {error}", path.display()),
     };
-    let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0, accept: Vec::new() };
-    match Box::pin(answer(Arc::clone(cx), request, String::new())).await {
-        Reply::Ok(_) => "the import has begun".to_owned(),
-        Reply::Refused(refusal) => {
+    match Box::pin(rehearse_and_start(cx, source)).await {
+        Ok(()) => "the import has begun".to_owned(),
+        Err(refusal) => {
             tokio::time::sleep(RETRY_PAUSE).await;
             format!("the import of bootstrap.import-from cannot begin: {refusal}")
         }
+    }
+}
+
+async fn rehearse_and_start(cx: &Arc<Context>, source: SourceLogin) -> Result<(), Refusal> {
+    let checked = check::all(cx, source.clone(), Vec::new(), &[]).await?;
+    require_none(&checked.check.obstacles)?;
+    let last = cx.importer.rehearsed.borrow().clone();
+    if let Some((_, refusal)) = last.filter(|(at, _)| at.elapsed() < REHEARSAL_PAUSE) {
+        return Err(refusal);
+    }
+    if let Err(refusal) = require_none(&Box::pin(rehearse(cx, checked)).await.obstacles) {
+        cx.importer.rehearsed.send_replace(Some((Instant::now(), refusal.clone())));
+        return Err(refusal);
+    }
+    let request = ImportRequest::Start { source, nodes: Vec::new(), throttle_mib_s: 0, accept: Vec::new() };
+    match Box::pin(answer(Arc::clone(cx), request, String::new())).await {
+        Reply::Ok(_) => Ok(()),
+        Reply::Refused(refusal) => Err(refusal),
     }
 }
 
@@ -62,12 +83,16 @@ pub(super) async fn start(
             // A changed password must not replace one that works.
             let source = settle_tls(login).await;
             Source::new(&source).state().await?;
-            ImportPlan { source, throttle_mib_s, ..plan }
+            let accepted = plan
+                .accepted
+                .as_ref()
+                .map(|earlier| Vec::from_iter(BTreeSet::from_iter(earlier.iter().chain(accepted).cloned())));
+            ImportPlan { source, throttle_mib_s, accepted, ..plan }
         }
         None => {
             let checked = check::all(cx, login, named, accepted).await?;
             require_none(&checked.check.obstacles)?;
-            plan_of(cx, checked, throttle_mib_s)
+            plan_of(cx, checked, throttle_mib_s, accepted)
         }
     };
     join(cx, slot, plan, true).await?;
@@ -92,7 +117,12 @@ fn require_same_nodes(cx: &Context, plan: &ImportPlan, named: Vec<NodeId>) -> Re
     ))
 }
 
-fn plan_of(cx: &Context, Checked { check, login, nodes, .. }: Checked, throttle_mib_s: u32) -> ImportPlan {
+fn plan_of(
+    cx: &Context,
+    Checked { check, login, nodes, .. }: Checked,
+    throttle_mib_s: u32,
+    accepted: &[String],
+) -> ImportPlan {
     let (witnesses, mut nodes): (Vec<_>, Vec<_>) =
         nodes.into_iter().partition(|node| node.facts.wish.witness);
     nodes.sort_by_key(|node| node.status.id != cx.me);
@@ -113,6 +143,7 @@ fn plan_of(cx: &Context, Checked { check, login, nodes, .. }: Checked, throttle_
         nodes: nodes.into_iter().map(|node| node.status.id).collect(),
         witnesses: witnesses.into_iter().map(|node| node.status.id).collect(),
         throttle_mib_s,
+        accepted: Some(accepted.to_vec()),
         row_bytes: check.row_bytes,
         is_controllable: check.is_controllable,
         has_way_back: check.has_way_back,

@@ -5,6 +5,7 @@
 //! process list and its logs. Only InnoDB tables are copied; see [`crate::left_out_by_clone`].
 
 mod donor_plugins;
+pub(crate) mod give_way;
 pub(crate) mod progress;
 
 use std::future::Future;

@@ -28,9 +28,9 @@ pub type AccountName = (String, String);
 /// An account or a role of the source.
 #[derive(Debug)]
 pub(super) struct Account {
-    name: AccountName,
-    create: Option<Vec<u8>>,
-    grants: Vec<Vec<u8>>,
+    pub(super) name: AccountName,
+    pub(super) create: Option<Vec<u8>>,
+    pub(super) grants: Vec<Vec<u8>>,
     /// The hash that `RETAIN CURRENT PASSWORD` has kept, as JSON in hexadecimal digits. `SHOW CREATE USER` omits it.
     secondary_password: Option<String>,
 }
@@ -82,9 +82,11 @@ pub(super) async fn read(
         match results {
             [Ok(create), Ok(grants)] => {
                 let secondary_password = secondary_passwords.remove(&name);
+                // MariaDB prints a second statement for an expired password that also has a lifetime.
+                let create = texts(create).join(&b';');
                 accounts.push(Account {
                     name,
-                    create: texts(create).pop(),
+                    create: (!create.is_empty()).then_some(create),
                     grants: texts(grants),
                     secondary_password,
                 });
@@ -182,8 +184,7 @@ impl Account {
         for grant in &self.grants {
             let mut grant = grant.clone();
             if target.dialect.has_dynamic_privileges() && find(&grant, b" ON *.* TO ").is_some() {
-                let rows = target.rows("SHOW PRIVILEGES").await?;
-                let known = rows.iter().map(|row| strings::<1>(row).concat().to_uppercase()).collect();
+                let known = known_privileges(target).await?;
                 grant = with_known_privileges(&String::from_utf8_lossy(&grant), &known, &mut left_out).into();
             }
             match target.run(&grant).await {
@@ -194,8 +195,26 @@ impl Account {
                 result => result?,
             }
         }
+        self.expire_again(target).await?;
         Ok((!left_out.is_empty()).then(|| format!("{account} is copied without: {}", left_out.join(", "))))
     }
+
+    /// MariaDB's global grant repeats the password, which ends its expiry (seen on 10.11).
+    async fn expire_again(&self, target: &mut Connection) -> Result<(), SqlError> {
+        let repeats_password = self.grants.iter().any(|grant| find(grant, b" IDENTIFIED ").is_some());
+        match self.create.as_ref().and_then(|sql| sql.strip_prefix(b"CREATE")) {
+            Some(rest) if repeats_password && find(rest, b" PASSWORD EXPIRE").is_some() => {
+                target.run([b"ALTER", rest].concat()).await
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Lists the privileges that a server knows, as `SHOW GRANTS` spells them.
+pub(super) async fn known_privileges(connection: &mut Connection) -> Result<BTreeSet<String>, SqlError> {
+    let rows = connection.rows("SHOW PRIVILEGES").await?;
+    Ok(rows.iter().map(|row| strings::<1>(row).concat().to_uppercase()).collect())
 }
 
 /// Rewrites a global grant for a server that knows other privileges.

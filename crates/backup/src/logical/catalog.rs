@@ -81,6 +81,8 @@ pub(super) struct Table {
     pub(super) is_versioned: bool,
     /// The size of the rows according to the server's statistics.
     pub(super) bytes: u64,
+    /// The number of rows according to the same statistics.
+    pub(super) rows: u64,
     is_sequence: bool,
     is_in_memory: bool,
 }
@@ -100,13 +102,13 @@ pub(super) async fn in_scope(connection: &mut Connection, scope: Scope) -> Resul
 /// Lists the tables that match `filter`: system tables first, then sequences, which the defaults of other tables can refer to.
 pub(super) async fn tables(connection: &mut Connection, filter: &str) -> Result<Vec<Table>, SqlError> {
     let sql = format!(
-        "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, UPPER(ENGINE), DATA_LENGTH FROM information_schema.TABLES \
-         WHERE TABLE_TYPE <> 'VIEW' AND TABLE_SCHEMA NOT IN {VIRTUAL_SCHEMAS} AND {filter} \
+        "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, UPPER(ENGINE), DATA_LENGTH, TABLE_ROWS \
+         FROM information_schema.TABLES WHERE TABLE_TYPE <> 'VIEW' AND TABLE_SCHEMA NOT IN {VIRTUAL_SCHEMAS} AND {filter} \
          ORDER BY TABLE_SCHEMA <> 'mysql', TABLE_TYPE <> 'SEQUENCE', 1, 2"
     );
     let mut tables = Vec::new();
     for row in connection.rows(sql).await? {
-        let [schema, name, kind, engine, bytes] = strings(&row);
+        let [schema, name, kind, engine, bytes, rows] = strings(&row);
         let is_local = schema == "mysql" && LOCAL_TABLES.contains(&name.as_str());
         let is_help = schema == "mysql" && name.starts_with("help_");
         // MySQL creates these when it initialises the new data directory.
@@ -127,6 +129,7 @@ pub(super) async fn tables(connection: &mut Connection, filter: &str) -> Result<
             is_system: schema == "mysql" || schema == "sys",
             is_versioned: kind == "SYSTEM VERSIONED",
             bytes: bytes.parse().unwrap_or(0),
+            rows: rows.parse().unwrap_or(0),
             is_sequence: kind == "SEQUENCE",
             is_in_memory: engine == "MEMORY",
             names: (schema, name),

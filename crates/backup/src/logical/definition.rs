@@ -8,12 +8,15 @@ use super::connection::{Connection, bytes, strings};
 
 const CONSTRAINT: &[u8] = b"  CONSTRAINT `";
 
-/// One line of `SHOW COLUMNS`.
+/// One line of `SHOW FULL COLUMNS`.
 pub(super) struct ColumnInfo {
     /// The quoted name.
     pub(super) name: String,
     /// The type without its length and attributes.
     pub(super) data_type: String,
+    pub(super) full_type: String,
+    /// Empty unless the column holds text.
+    pub(super) collation: String,
     pub(super) default: String,
     pub(super) extra: String,
 }
@@ -56,12 +59,12 @@ pub(super) struct Definition {
 impl Definition {
     pub(super) async fn read(connection: &mut Connection, table: &str) -> Result<Self, SqlError> {
         let [created, columns] = connection
-            .several([&format!("SHOW CREATE TABLE {table}"), &format!("SHOW COLUMNS FROM {table}")])
+            .several([&format!("SHOW CREATE TABLE {table}"), &format!("SHOW FULL COLUMNS FROM {table}")])
             .await?;
         let column = |row| {
-            let [name, column_type, _, _, default, extra] = strings(row);
-            let data_type = column_type.split(['(', ' ']).next().unwrap_or_default().to_owned();
-            ColumnInfo { name: identifier(&name), data_type, default, extra }
+            let [name, full_type, collation, _, _, default, extra] = strings(row);
+            let data_type = full_type.split(['(', ' ']).next().unwrap_or_default().to_owned();
+            ColumnInfo { name: identifier(&name), data_type, full_type, collation, default, extra }
         };
         Ok(Self { sql: Self::statement(&created), columns: columns.iter().map(column).collect() })
     }

@@ -11,7 +11,7 @@ use xenon_mysql::literal::identifier;
 
 use super::connection::{Connection, bytes};
 use super::definition::{ColumnInfo, Definition, find, parenthesized};
-use super::rows::RowFormat;
+use super::rows::{Checksum, RowFormat};
 use crate::CopyError;
 
 const UTC: &str = "'+00:00'";
@@ -27,6 +27,23 @@ impl VirtualIndex<'_> {
     /// Returns a format that reads the values from the index.
     pub(super) fn format(&self, table: &str) -> RowFormat {
         RowFormat::compared(format!("{table} FORCE INDEX ({})", self.name), &self.columns)
+    }
+
+    /// Reads the index under the zone in which its rows were written. While clients write, InnoDB computes a value again,
+    /// and skips the entry if the result differs (seen on MariaDB 10.11).
+    pub(super) async fn checksum(
+        &self,
+        connection: &mut Connection,
+        table: &str,
+        is_in_server_zone: bool,
+    ) -> Result<Checksum, CopyError> {
+        if !is_in_server_zone {
+            return self.format(table).checksum(connection).await;
+        }
+        connection.run(format!("SET time_zone = {SERVER_ZONE}")).await?;
+        let checksum = self.format(table).checksum(connection).await?;
+        connection.run(format!("SET time_zone = {UTC}")).await?;
+        Ok(checksum)
     }
 }
 

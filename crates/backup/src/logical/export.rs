@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use xenon_mysql::literal::quoted;
 use xenon_mysql::{MysqlClient, mariadb_set_position_sql};
+use xenon_plan::import::ImportProgress;
 
 use super::WHAT;
 use super::catalog::{Access, Scope, Table};
 use super::connection::{Connection, Server};
 use super::definition::Definition;
+use super::forecast::Forecast;
 use super::frame::{Frame, Kind, malformed};
 use super::rows::TableCheck;
 use super::snapshot::DonorSnapshot;
@@ -41,7 +43,7 @@ impl Export {
             return Err(CopyError::impossible(WHAT, why));
         }
         let server = Server::of(client).await?;
-        let (output, chunks) = Output::open();
+        let (output, chunks) = Output::open(watch::Sender::default());
         Ok(Self { chunks, worker: Worker::spawn(move || export(server, output, throttle_mib_s))? })
     }
 
@@ -60,32 +62,29 @@ async fn export(server: Server, mut output: Output, throttle_mib_s: u32) -> Resu
         false => mariadb_set_position_sql(&snapshot.position),
         true => format!("SET GLOBAL gtid_purged = {}", quoted(&snapshot.position.to_string())),
     };
-    send_snapshot(snapshot, &mut output, throttle_mib_s, drop).await?;
+    send_snapshot(snapshot, &mut output, throttle_mib_s).await?;
     output.send([Frame::new(Kind::Name, "the GTID position"), Frame::new(Kind::Sql, set_position)]).await?;
     output.finish().await
 }
 
-/// Sends all definitions and rows, and releases the snapshot. `on_total` receives the expected length of the stream,
-/// whenever a table's real size has replaced its estimate.
+/// Sends all definitions and rows, and releases the snapshot.
 pub(super) async fn send_snapshot(
     snapshot: DonorSnapshot,
     output: &mut Output,
     throttle_mib_s: u32,
-    on_total: impl Fn(u64),
 ) -> Result<(), CopyError> {
     let DonorSnapshot { objects, tables, .. } = snapshot;
-    let mut bytes_left = tables.estimated_bytes();
-    on_total(bytes_left);
+    output.forecast = Forecast::new(tables.estimated_bytes());
+    output.expect(tables.estimated_bytes());
     output.send(objects.before_tables).await?;
     let send = async |connection: &mut Connection, table: &Table| {
         // Writers wait for the locked tables, so those are not throttled.
         if table.access != Access::Locked {
             output.throttle(throttle_mib_s);
         }
-        export_table(connection, table, output).await?;
-        bytes_left -= table.bytes;
-        on_total(output.written + bytes_left);
-        Ok(())
+        let expected = output.forecast.begin(table, output.written);
+        output.expect(expected);
+        export_table(connection, table, output).await
     };
     tables.read(send).await?;
     output.send(objects.after_tables).await
@@ -117,6 +116,12 @@ impl Sink for Output {
         self.send([Frame::new(Kind::Sql, sql)]).await
     }
 
+    fn on_rows(&mut self, rows: u64) {
+        if let Some(expected) = self.forecast.after(rows, self.written) {
+            self.expect(expected);
+        }
+    }
+
     async fn check(&mut self, check: TableCheck) -> Result<(), CopyError> {
         let check = serde_json::to_vec(&check).map_err(|_| malformed())?;
         self.send([Frame::new(Kind::Check, check)]).await
@@ -129,12 +134,15 @@ pub(super) struct Output {
     buffer: Vec<u8>,
     chunk_interval: Duration,
     due: Instant,
-    pub(super) written: u64,
+    written: u64,
+    forecast: Forecast,
+    /// Receives the expected length.
+    progress: watch::Sender<ImportProgress>,
 }
 
 impl Output {
     /// Returns an output, and the receiver of its pieces.
-    pub(super) fn open() -> (Output, mpsc::Receiver<Vec<u8>>) {
+    pub(super) fn open(progress: watch::Sender<ImportProgress>) -> (Output, mpsc::Receiver<Vec<u8>>) {
         let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS_MAX);
         (
             Output {
@@ -143,6 +151,8 @@ impl Output {
                 chunk_interval: Duration::ZERO,
                 due: Instant::now(),
                 written: 0,
+                forecast: Forecast::default(),
+                progress,
             },
             chunks,
         )
@@ -151,7 +161,12 @@ impl Output {
     /// Ends the stream.
     pub(super) async fn finish(&mut self) -> Result<(), CopyError> {
         self.send([Frame::new(Kind::End, "")]).await?;
+        self.expect(self.written);
         self.flush().await
+    }
+
+    fn expect(&self, bytes: u64) {
+        self.progress.send_modify(|progress| progress.total = Some(bytes));
     }
 
     fn throttle(&mut self, mib_s: u32) {

@@ -1,4 +1,4 @@
-//! Copies an outside server's databases and accounts into a running server, and compares the two later (M1).
+//! Copies an outside server's databases and accounts into a running server (M1).
 //!
 //! The copy is the ordinary logical export without the system schemas, so it also crosses release series. Nothing is
 //! written to the target's binary log, and the position is set last. A target with GTIDs therefore has a whole copy.
@@ -11,30 +11,19 @@ use xenon_gtid::GtidSet;
 use xenon_mysql::MysqlClient;
 use xenon_mysql::literal::{identifier, quoted};
 use xenon_plan::SqlError;
+use xenon_plan::import::ImportProgress;
 
 use super::WHAT;
 use super::accounts::{self, AccountName};
-use super::catalog::{self, Access, Scope, Table};
+use super::catalog::Scope;
 use super::connection::{Connection, Server, strings};
-use super::definition::Definition;
 use super::export::{Output, send_snapshot};
 use super::load::Loader;
-use super::objects::Objects;
-use super::rows::{RowFormat, TableCheck};
 use super::snapshot::DonorSnapshot;
 use super::worker::Worker;
 use crate::CopyError;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The progress of an import's copy, in bytes of its stream.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ImportProgress {
-    /// The loaded bytes.
-    pub done: u64,
-    /// The real size of the tables that have been read, plus the estimates for the others. `None` before the snapshot.
-    pub total: Option<u64>,
-}
 
 /// The options of an import's copy.
 #[derive(Debug)]
@@ -45,6 +34,8 @@ pub struct ImportCopy {
     pub throttle_mib_s: u32,
     /// Receives the progress.
     pub progress: watch::Sender<ImportProgress>,
+    /// Receives the position of the snapshot, from which the source must keep its binary logs.
+    pub position: watch::Sender<Option<GtidSet>>,
 }
 
 /// Replaces all databases of `target` with those of `source`, verifies the rows, and sets the position. Returns notes
@@ -131,18 +122,15 @@ async fn transfer(
     let mut notes = std::mem::take(&mut snapshot.objects.notes);
     let mut accounts = std::mem::take(&mut snapshot.objects.accounts);
     accounts.retain(|account| !account.is_in(&options.kept_accounts));
-    let (mut output, chunks) = Output::open();
-    let on_total = |bytes| options.progress.send_modify(|progress| progress.total = Some(bytes));
-    let on_chunk = |bytes: usize| options.progress.send_modify(|progress| progress.done += bytes as u64);
+    options.position.send_replace(Some(position.clone()));
+    let (mut output, chunks) = Output::open(options.progress.clone());
     let export = async {
-        send_snapshot(snapshot, &mut output, options.throttle_mib_s, on_total).await?;
-        output.finish().await?;
-        on_total(output.written);
-        Ok::<_, CopyError>(())
+        send_snapshot(snapshot, &mut output, options.throttle_mib_s).await?;
+        output.finish().await
     };
     let load = async {
         let mut loader = Loader::start(target, connection, &accounts, None).await?;
-        loader.load(chunks, on_chunk).await?;
+        loader.load(chunks, &options.progress).await?;
         Ok(loader)
     };
     let ((), loader) = tokio::try_join!(Box::pin(export), Box::pin(load))?;
@@ -189,81 +177,4 @@ async fn clear(target: &mut Connection, kept_accounts: &BTreeSet<AccountName>) -
         target.run(format!("DROP TABLESPACE {}", identifier(&name))).await?;
     }
     Ok(accounts::drop_others(target, kept_accounts).await?)
-}
-
-/// The checksums of an outside server's tables at one position.
-#[derive(Debug)]
-pub struct Checksums {
-    /// The position.
-    pub position: GtidSet,
-    tables: Vec<(String, TableCheck)>,
-    /// Definitions differ between release series, so other objects are compared by their names.
-    objects: BTreeSet<String>,
-}
-
-impl Checksums {
-    /// Reads all tables in one snapshot.
-    pub async fn of(source: &MysqlClient) -> Result<Checksums, CopyError> {
-        let server = Server::of(source).await?;
-        Worker::spawn(move || Self::read(server))?.join().await
-    }
-
-    async fn read(server: Server) -> Result<Checksums, CopyError> {
-        let DonorSnapshot { position, objects, tables: held } =
-            DonorSnapshot::open(&server, Scope::Application).await?;
-        let mut tables = Vec::new();
-        let add = async |connection: &mut Connection, table: &Table| {
-            // A provider need not log all writes to its own tables.
-            if !table.is_system {
-                tables.push(checksum(connection, table).await?);
-            }
-            Ok(())
-        };
-        held.read(add).await?;
-        Ok(Checksums { position, tables, objects: objects.names })
-    }
-
-    /// Returns the number of tables.
-    pub fn tables(&self) -> usize {
-        self.tables.len()
-    }
-
-    /// Describes each table that differs, and each other object that is missing, on a server which stands still at the same position.
-    pub async fn compare(self, target: &MysqlClient) -> Result<Vec<String>, CopyError> {
-        let server = Server::of(target).await?;
-        Worker::spawn(move || self.differences(server))?.join().await
-    }
-
-    async fn differences(self, server: Server) -> Result<Vec<String>, CopyError> {
-        let mut connection = unlogged(&server).await?;
-        let found = catalog::in_scope(&mut connection, Scope::Application).await?;
-        let mut others: BTreeSet<String> =
-            found.into_iter().filter(|table| !table.is_system).map(|table| table.name).collect();
-        let mut differences = Vec::new();
-        for (name, check) in &self.tables {
-            connection.what = format!("comparing {name}");
-            if !others.remove(name) {
-                differences.push(format!("{name}: the table is missing"));
-            } else if let Some(difference) = check.difference(&mut connection).await? {
-                differences.push(format!("{name}: {difference}"));
-            }
-        }
-        differences.extend(others.iter().map(|name| format!("{name}: the source has no such table")));
-        "listing the stored programs, views and accounts".clone_into(&mut connection.what);
-        let mut own = Objects::read(&mut connection, Scope::Application).await?.names;
-        // The node may have an account for a host name, and ignore it.
-        own.extend(accounts::names(&mut connection).await?.iter().map(accounts::describe));
-        differences.extend(self.objects.difference(&own).map(|name| format!("{name} is missing")));
-        Ok(differences)
-    }
-}
-
-async fn checksum(connection: &mut Connection, table: &Table) -> Result<(String, TableCheck), CopyError> {
-    connection.what = format!("reading {} for a comparison", table.name);
-    let definition = Definition::read(connection, &table.name).await?;
-    let rows =
-        if table.access == Access::NoRows { format!("{} LIMIT 0", table.name) } else { table.name.clone() };
-    let format = RowFormat::of(&rows, &definition, connection.dialect);
-    let checksum = format.checksum(connection).await?;
-    Ok((table.name.clone(), TableCheck { format, checksum }))
 }

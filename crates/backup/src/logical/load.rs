@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use xenon_plan::SqlError;
+use xenon_plan::import::ImportProgress;
 
 use super::WHAT;
 use super::accounts::Account;
@@ -19,10 +20,12 @@ const START_TIMEOUT: Duration = Duration::from_secs(300);
 const STOP_TIMEOUT: Duration = Duration::from_secs(600);
 const QUEUED_CHUNKS_MAX: usize = 16;
 const NO_SUCH_TABLE: u16 = 1146;
-/// The errors of a view that refers to a missing table, a missing column or another such view.
-const STALE_VIEW: [u16; 3] = [NO_SUCH_TABLE, 1054, 1356];
+/// The errors of a view that refers to a missing table, column or function, or to another such view.
+const STALE_VIEW: [u16; 4] = [NO_SUCH_TABLE, 1054, 1305, 1356];
 /// The errors of a view on a function or a view whose definer lacks a privilege, or does not exist.
 const DEFINER_DENIED: [u16; 4] = [1142, 1143, 1370, 1449];
+/// The missing table that the placeholder of an invalid view selects from.
+pub(super) const PLACEHOLDER_TABLE: &str = "xenon_invalid_view";
 /// The donor's tables are accepted as they are, and in any order.
 pub(super) const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, lock_wait_timeout = 300 \
      /*M! , check_constraint_checks = 0 */";
@@ -80,7 +83,7 @@ async fn load_into_scratch(
         connection.run("CREATE DATABASE IF NOT EXISTS performance_schema COLLATE utf8mb3_general_ci").await?;
     }
     let mut loader = Loader::start(&server, &mut connection, &[], None).await?;
-    loader.load(chunks, drop).await?;
+    loader.load(chunks, &watch::Sender::default()).await?;
     Ok(loader.notes)
 }
 
@@ -140,21 +143,31 @@ impl<'a> Loader<'a> {
     pub(super) async fn load(
         &mut self,
         mut chunks: mpsc::Receiver<Vec<u8>>,
-        on_chunk: impl Fn(usize),
+        progress: &watch::Sender<ImportProgress>,
     ) -> Result<(), CopyError> {
         let mut buffer = Vec::new();
         while let Some(chunk) = chunks.recv().await {
-            on_chunk(chunk.len());
+            progress.send_modify(|progress| progress.done += chunk.len() as u64);
             buffer.extend(chunk);
             while let Some(frame) = Frame::take(&mut buffer)? {
                 let is_last = frame.kind == Kind::End;
                 self.apply(frame).await?;
                 if is_last {
-                    return Ok(());
+                    return self.verify(progress).await;
                 }
             }
         }
         Err(CopyError::impossible(WHAT, "the stream is truncated; copy again"))
+    }
+
+    async fn verify(&mut self, progress: &watch::Sender<ImportProgress>) -> Result<(), CopyError> {
+        let all_rows: u64 = self.checks.iter().map(|check| check.checksum.rows()).sum();
+        let row_bytes = progress.borrow().done / all_rows.max(1);
+        let on_rows = |rows: u64| progress.send_modify(|progress| progress.checked += rows * row_bytes);
+        for check in &self.checks {
+            check.verify(self.connection, on_rows).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn apply(&mut self, frame: Frame) -> Result<(), CopyError> {
@@ -198,9 +211,6 @@ impl<'a> Loader<'a> {
                 self.create_views().await?;
                 let notes = self.grant().await?;
                 self.notes.extend(notes);
-                for check in &self.checks {
-                    check.verify(self.connection).await?;
-                }
             }
         }
         Ok(())
@@ -266,14 +276,14 @@ impl<'a> Loader<'a> {
     /// Creates a view that is as invalid as the donor's, so that a later `DROP VIEW` or `ALTER VIEW` still replicates.
     async fn create_placeholder(&mut self, view: Definition) -> Result<(), SqlError> {
         let sql = format!(
-            "CREATE TABLE mysql.xenon_invalid_view (x INT); \
-             CREATE SQL SECURITY INVOKER VIEW {} AS SELECT x FROM mysql.xenon_invalid_view; \
-             DROP TABLE mysql.xenon_invalid_view",
+            "CREATE TABLE mysql.{PLACEHOLDER_TABLE} (x INT); \
+             CREATE SQL SECURITY INVOKER VIEW {} AS SELECT x FROM mysql.{PLACEHOLDER_TABLE}; \
+             DROP TABLE mysql.{PLACEHOLDER_TABLE}",
             view.name
         );
         self.connection.run(sql).await?;
         self.notes.push(format!(
-            "the view {} refers to a missing table or column; the copy has a placeholder",
+            "the view {} refers to a missing table, column or function; the copy has a placeholder",
             view.name
         ));
         self.stale_views.push(view.name);

@@ -6,16 +6,19 @@
 
 pub(crate) mod accounts;
 mod catalog;
+pub(crate) mod comparison;
 pub(crate) mod connection;
 mod definition;
 mod derived;
 pub(crate) mod dump;
 pub(crate) mod export;
+mod forecast;
 mod frame;
 pub(crate) mod import;
 mod inserters;
 mod json;
 pub(crate) mod load;
+pub(crate) mod node_accounts;
 mod objects;
 pub(crate) mod rehearsal;
 mod rows;

@@ -1,7 +1,5 @@
 //! Reads the definitions of everything but tables: schemas, tablespaces, routines, triggers, events and views.
 
-use std::collections::BTreeSet;
-
 use mysql_async::Row;
 use xenon_dialect::Dialect;
 use xenon_mysql::link::named;
@@ -15,11 +13,13 @@ use super::connection::{Connection, bytes, strings};
 use super::definition::find;
 use super::frame::{Frame, Kind};
 
-/// Each query lists the type, schema, name and definer of objects, and further settings for their creation.
+/// Each query lists the type, schema, name and definer of objects, further settings for their creation, and the place
+/// of a trigger among its like.
 const ROUTINES: &str =
     "SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME, DEFINER FROM information_schema.ROUTINES";
 const VIEWS: &str = "SELECT 'VIEW', TABLE_SCHEMA, TABLE_NAME, DEFINER FROM information_schema.VIEWS";
-const TRIGGERS: &str = "SELECT 'TRIGGER', TRIGGER_SCHEMA, TRIGGER_NAME, DEFINER FROM information_schema.TRIGGERS ORDER BY ACTION_ORDER";
+const TRIGGERS: &str = "SELECT 'TRIGGER', TRIGGER_SCHEMA, TRIGGER_NAME, DEFINER, '', ACTION_ORDER \
+     FROM information_schema.TRIGGERS ORDER BY ACTION_ORDER";
 /// The server drops or disables a new event whose schedule has ended, so the session's clock is set back.
 const EVENTS: &str = "SELECT 'EVENT', EVENT_SCHEMA, EVENT_NAME, DEFINER, \
      CONCAT('; SET timestamp = ', UNIX_TIMESTAMP(CREATED), ', GLOBAL server_id = ', ORIGINATOR) \
@@ -42,14 +42,28 @@ const REMOVED_MODES: [&str; 11] = [
     "NO_TABLE_OPTIONS",
 ];
 
+/// A view, routine, trigger or event, for a comparison.
+#[derive(Debug)]
+pub(super) struct Program {
+    /// The keyword, such as `VIEW`.
+    pub(super) kind: String,
+    /// The schema and the name.
+    pub(super) names: (String, String),
+    pub(super) definition: Vec<u8>,
+    pub(super) sql_mode: String,
+    /// The place of a trigger among those that fire at the same moment.
+    pub(super) order: String,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Objects {
     pub(super) before_tables: Vec<Frame>,
     pub(super) after_tables: Vec<Frame>,
     /// The accounts, unless the grant tables are copied.
     pub(super) accounts: Vec<Account>,
-    /// The type and name of each stored program, view and account.
-    pub(super) names: BTreeSet<String>,
+    pub(super) programs: Vec<Program>,
+    /// The name and the default collation of each schema.
+    pub(super) schemas: Vec<[String; 2]>,
     /// A note on each account that is left out.
     pub(super) notes: Vec<String>,
 }
@@ -64,13 +78,13 @@ impl Objects {
             Scope::Server if dialect.has_data_dictionary() => &[ROUTINES, TRIGGERS, EVENTS, VIEWS],
             Scope::Server => &[TRIGGERS, VIEWS],
         };
-        let mut listed: Vec<[String; 5]> =
+        let mut listed: Vec<[String; 6]> =
             connection.all(lists).await?.iter().flatten().map(strings).collect();
-        listed.retain(|[_, schema, _, definer, _]| {
+        listed.retain(|[_, schema, _, definer, ..]| {
             let is_built_in = schema == "sys" && definer == "mysql.sys@localhost" && dialect.has_initialize();
             !is_built_in && scope.has_schema(schema)
         });
-        let show = |[kind, schema, name, ..]: &[String; 5]| {
+        let show = |[kind, schema, name, ..]: &[String; 6]| {
             format!("SHOW CREATE {kind} {}.{}", identifier(schema), identifier(name))
         };
         let shown = connection.all(&listed.iter().map(show).collect::<Vec<_>>()).await?;
@@ -81,24 +95,23 @@ impl Objects {
         objects.add_tablespaces(connection).await?;
         if scope == Scope::Application {
             objects.accounts = accounts::read(connection, &mut objects.notes).await?;
-            objects.names.extend(objects.accounts.iter().map(Account::describe));
         }
         Ok(objects)
     }
 
     fn add_object(
         &mut self,
-        listed: [String; 5],
+        listed: [String; 6],
         row: Row,
         dialect: Dialect,
         scope: Scope,
     ) -> Result<(), SqlError> {
-        let [kind, schema, name, _, more_settings] = listed;
+        let [keyword, schema, name, _, more_settings, order] = listed;
+        let names = (schema.clone(), name.clone());
         let schema = identifier(&schema);
         let name = format!("{schema}.{}", identifier(&name));
-        self.names.insert(format!("the {} {name}", kind.to_lowercase()));
-        let is_imported_event = kind == "EVENT" && scope == Scope::Application;
-        let (kind, column) = match kind.as_str() {
+        let is_imported_event = keyword == "EVENT" && scope == Scope::Application;
+        let (kind, column) = match keyword.as_str() {
             "VIEW" => (Kind::View, 1),
             "EVENT" => (Kind::Program, 3),
             _ => (Kind::Program, 2),
@@ -107,6 +120,8 @@ impl Objects {
             SqlError::unsupported(WHAT, format!("the account may not read the definition of {name}"))
         })?;
         let definition = if is_imported_event { as_on_replica(definition) } else { definition.to_vec() };
+        let sql_mode = named(&row, &["sql_mode"]).unwrap_or_default();
+        self.programs.push(Program { kind: keyword, names, definition: definition.clone(), sql_mode, order });
         let mut settings = format!("USE {schema}{more_settings}");
         if let Some(collation) = named(&row, &["Database Collation"]) {
             settings.push_str(&format!("; ALTER DATABASE {schema} COLLATE {}", quoted(&collation)));
@@ -114,11 +129,7 @@ impl Objects {
         for variable in ["time_zone", "sql_mode", "collation_connection", "character_set_client"] {
             if let Some(mut value) = named(&row, &[variable]) {
                 if variable == "sql_mode" && scope == Scope::Application && dialect.has_retired_sql_modes() {
-                    value = value
-                        .split(',')
-                        .filter(|it| !REMOVED_MODES.contains(it))
-                        .collect::<Vec<_>>()
-                        .join(",");
+                    value = without_retired_modes(&value);
                 }
                 settings.push_str(&format!("; SET {variable} = {}", quoted(&value)));
             }
@@ -144,6 +155,7 @@ impl Objects {
         let show =
             |[name, _]: &[String; 2]| format!("SHOW CREATE DATABASE IF NOT EXISTS {}", identifier(name));
         let shown = connection.all(&listed.iter().map(show).collect::<Vec<_>>()).await?;
+        self.schemas.clone_from(&listed);
         for ([name, collation], rows) in listed.into_iter().zip(shown) {
             let schema = identifier(&name);
             let [_, definition] = strings(&only_row(rows)?);
@@ -174,6 +186,10 @@ impl Objects {
         }
         Ok(())
     }
+}
+
+pub(super) fn without_retired_modes(sql_mode: &str) -> String {
+    Vec::from_iter(sql_mode.split(',').filter(|mode| !REMOVED_MODES.contains(mode))).join(",")
 }
 
 fn only_row(mut rows: Vec<Row>) -> Result<Row, SqlError> {

@@ -9,6 +9,8 @@ use super::definition::{ColumnInfo, Definition};
 use super::json;
 use crate::CopyError;
 
+const ROWS_PER_REPORT: u64 = 1_024;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Encoding {
     /// The stored bytes, in the column's own character set.
@@ -115,18 +117,44 @@ impl RowFormat {
         Self { table: table.to_owned(), columns }
     }
 
-    /// Describes columns that are only compared. `source` is a table with an index hint.
+    /// Describes columns that are only compared, in any time zone. `source` is a table with an index hint.
     pub(super) fn compared(source: String, columns: &[&ColumnInfo]) -> Self {
-        Self { table: source, columns: columns.iter().copied().map(Column::of).collect() }
+        let column = |info: &&ColumnInfo| match Column::of(info) {
+            Column { name, is_timestamp: true, .. } => {
+                let seconds = Column::new(&format!("UNIX_TIMESTAMP({name})"), Encoding::Text, true);
+                Column { label: Some(name), ..seconds }
+            }
+            column => column,
+        };
+        Self { table: source, columns: columns.iter().map(column).collect() }
+    }
+
+    /// Returns whether a table with this definition has every column that the format reads.
+    pub(super) fn has_its_columns_in(&self, definition: &Definition) -> bool {
+        let exists = |name: &String| definition.columns.iter().any(|it| it.name.eq_ignore_ascii_case(name));
+        self.columns.iter().all(|column| exists(column.label.as_ref().unwrap_or(&column.name)))
     }
 
     pub(super) async fn checksum(&self, connection: &mut Connection) -> Result<Checksum, CopyError> {
+        self.counted_checksum(connection, drop).await
+    }
+
+    /// `on_rows` receives the number of further rows from time to time.
+    async fn counted_checksum(
+        &self,
+        connection: &mut Connection,
+        on_rows: impl Fn(u64),
+    ) -> Result<Checksum, CopyError> {
         let mut checksum = Checksum::default();
         let add = async |row| {
             self.add_to(&mut checksum, &row);
+            if checksum.rows.is_multiple_of(ROWS_PER_REPORT) {
+                on_rows(ROWS_PER_REPORT);
+            }
             Ok(())
         };
         connection.for_each(&self.select_from(&self.table, None), add).await?;
+        on_rows(checksum.rows % ROWS_PER_REPORT);
         Ok(checksum)
     }
 
@@ -232,9 +260,13 @@ pub(super) struct TableCheck {
 
 impl TableCheck {
     /// Reads the loaded table, and fails if its rows differ from the donor's.
-    pub(super) async fn verify(&self, connection: &mut Connection) -> Result<(), CopyError> {
+    pub(super) async fn verify(
+        &self,
+        connection: &mut Connection,
+        on_rows: impl Fn(u64),
+    ) -> Result<(), CopyError> {
         connection.what = format!("verifying the logical copy of {}", self.format.table);
-        match self.difference(connection).await? {
+        match self.describe(&self.format.counted_checksum(connection, on_rows).await?) {
             Some(why) => {
                 Err(CopyError::impossible(&connection.what, format!("{why}; use a physical copy method")))
             }
@@ -244,16 +276,19 @@ impl TableCheck {
 
     /// Reads the loaded table, and describes how its rows differ from the donor's.
     pub(super) async fn difference(&self, connection: &mut Connection) -> Result<Option<String>, CopyError> {
-        let found = self.format.checksum(connection).await?;
-        if found == self.checksum {
-            return Ok(None);
+        Ok(self.describe(&self.format.checksum(connection).await?))
+    }
+
+    fn describe(&self, found: &Checksum) -> Option<String> {
+        if *found == self.checksum {
+            return None;
         }
-        let columns = self.format.differing_columns(&found, &self.checksum).join(", ");
+        let columns = self.format.differing_columns(found, &self.checksum).join(", ");
         let place = if columns.is_empty() { columns } else { format!(" in column(s) {columns}") };
-        Ok(Some(format!(
+        Some(format!(
             "the {} loaded row(s) differ from the donor's {}{place}",
             found.rows, self.checksum.rows
-        )))
+        ))
     }
 }
 

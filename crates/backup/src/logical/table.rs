@@ -16,6 +16,9 @@ pub(super) trait Sink {
     /// Takes one statement.
     async fn statement(&mut self, sql: Vec<u8>) -> Result<(), CopyError>;
 
+    /// Learns how many rows of the current table it has taken so far.
+    fn on_rows(&mut self, _rows: u64) {}
+
     /// Takes a check that the loaded table must pass.
     async fn check(&mut self, check: TableCheck) -> Result<(), CopyError>;
 }
@@ -50,6 +53,7 @@ pub(super) async fn export_content(
         format.append(&row, inserts.offset_s != 0, &mut inserts.sql);
         if inserts.sql.len() >= STATEMENT_BYTES {
             inserts.flush(sink).await?;
+            sink.on_rows(checksum.rows());
         }
         Ok(())
     };
@@ -59,7 +63,7 @@ pub(super) async fn export_content(
     let rows = checksum.rows();
     sink.check(TableCheck { format, checksum }).await?;
     for index in indexes {
-        let checksum = index.format(source).checksum(connection).await?;
+        let checksum = index.checksum(connection, source, offset.is_some()).await?;
         sink.check(TableCheck { format: index.format(target), checksum }).await?;
     }
     Ok(rows)

@@ -4,6 +4,7 @@
 
 mod facts;
 mod follow;
+mod kept_logs;
 mod login;
 mod settings;
 mod writers;

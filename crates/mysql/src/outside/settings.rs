@@ -53,11 +53,15 @@ impl MysqlClient {
             rows_if_table_exists(&mut link, "SELECT 1 FROM mysql.time_zone_name LIMIT 1", until).await?;
         facts.has_zone_tables = !zones.is_empty();
         facts.zone_offsets = zone_offsets(&mut link, until).await?;
-        let retention = rows_if_table_exists(&mut link, RDS_RETENTION, until).await?;
-        facts.rds_retention_hours =
-            retention.first().map(|row| text(row, 0).and_then(|it| it.parse().ok()).unwrap_or(0));
+        facts.rds_retention_hours = rds_retention_hours(&mut link, until).await?;
         Ok(())
     }
+}
+
+/// Returns `None` unless the server is on Amazon RDS.
+pub(super) async fn rds_retention_hours(link: &mut Link, until: Instant) -> Result<Option<u64>, SqlError> {
+    let retention = rows_if_table_exists(link, RDS_RETENTION, until).await?;
+    Ok(retention.first().map(|row| text(row, 0).and_then(|it| it.parse().ok()).unwrap_or(0)))
 }
 
 async fn zone_offsets(link: &mut Link, until: Instant) -> Result<Vec<i32>, SqlError> {

@@ -94,6 +94,8 @@ pub trait ImportHost: ImportSource {
     async fn share_plan(&self, nodes: &[NodeId]) -> Result<(), Refusal>;
     /// Refuses a node that could not become a member.
     async fn require_candidate(&self, node: &NodeId) -> Result<(), Refusal>;
+    /// Refuses if a node differs from the source in a way that the application would notice, and nobody has accepted.
+    async fn require_accepted_settings(&mut self) -> Result<(), Refusal>;
     /// Returns whether one of the plan's nodes answers within `timeout` that it has a cluster.
     async fn has_any_cluster(&self, timeout: Duration) -> bool;
     /// Returns each node's position once it has reached `set`. After a final set, the nodes stop following.

@@ -592,6 +592,7 @@ impl Node {
             Input::Sources { own, servers } => self.members.absent.on_sources(cx, own, servers),
             Input::Survivors(question, answers) => self.on_survivors(question, answers),
             Input::Import(request) => self.ask_core(*request, crate::ReplyTo::Nobody),
+            Input::ImportCopy(request) => self.rebuild.on_import_copy(cx, *request),
             Input::Stop => {
                 if self.departure.on_stop(cx, out, &mut self.archive) {
                     self.switchover.on_stop(cx, out);

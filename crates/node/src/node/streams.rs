@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use xenon_api::{EventKind, StreamRequest, Wanted};
 
 impl Node {
-    /// Decides whether a member gets the stream that it asks for. Only members of this node's own config get anything.
+    /// Decides whether a member gets the stream that it asks for. Only members of this node's own config or import get
+    /// anything.
     pub(super) fn on_stream_request(&mut self, request: StreamRequest, caller: Caller) {
         let stream = self.stream(request);
         self.out.act(Action::Stream { caller, stream });
@@ -15,7 +16,15 @@ impl Node {
 
     fn stream(&mut self, request: StreamRequest) -> Result<ServedStream, StreamRefusal> {
         let StreamRequest { from, cluster, what, .. } = request;
-        if self.core.cluster() != Some(cluster) || !self.core.has_member(&from) {
+        let is_member = self.core.cluster() == Some(cluster) && self.core.has_member(&from);
+        // M1: the nodes of an import copy from their founder before they have a cluster.
+        let is_importing = self.core.config().is_none()
+            && matches!(what, Wanted::Copy { .. })
+            && self
+                .import
+                .as_ref()
+                .is_some_and(|import| import.id == cluster && import.nodes.contains(&from));
+        if !is_member && !is_importing {
             return Err(StreamRefusal::NotMember(from));
         }
         match what {

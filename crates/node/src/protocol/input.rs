@@ -35,6 +35,8 @@ pub enum Input {
     Call(Box<Call>, Caller),
     /// The agent's import founds the cluster, or changes its stage.
     Import(Box<xenon_election::Request>),
+    /// The agent's import wants a physical copy.
+    ImportCopy(Box<super::ImportCopyRequest>),
     /// The caller does not wait for an answer any more.
     Disconnected(Caller),
     /// The answer to a call that the agent has looked up.

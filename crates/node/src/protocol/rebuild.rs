@@ -16,7 +16,7 @@ pub struct PhaseRequest {
     pub journal: Journal,
     /// The data directory that the server reported.
     pub data_dir: Option<PathBuf>,
-    /// This node's cluster.
+    /// This node's cluster, or the one that its import will found.
     pub cluster: Option<Uuid>,
     /// W3: how to quarantine what only the old data has; `None`: all of the old data is kept.
     pub dropped: Option<DiscardedTransactions>,
@@ -35,6 +35,19 @@ pub struct DiscardedTransactions {
     pub why: String,
     /// W4.4: the other members with data, whose binary logs may show that a table was dropped.
     pub members: Vec<NodeId>,
+}
+
+/// M1: the physical copy that an import has chosen.
+#[derive(Debug, Clone)]
+pub struct ImportCopyRequest {
+    /// The import.
+    pub import: Uuid,
+    /// The source, or the founder.
+    pub donor: Donor,
+    /// CLONE, or a backup tool.
+    pub method: CopyMethod,
+    /// The limit in MiB a second; 0 means none.
+    pub throttle_mib_s: u32,
 }
 
 /// The input for the admission check and donor selection.

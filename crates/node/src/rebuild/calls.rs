@@ -152,6 +152,9 @@ impl Rebuild {
     }
 
     pub(super) fn check_for_rebuild(&mut self, cx: &Context, out: &mut Out) {
+        if self.job.as_ref().is_some_and(|job| job.journal.import.is_some()) {
+            return self.check_import_copy(cx, out);
+        }
         if cx.leads() {
             let what = "this node leads now, and a leader is never rebuilt";
             return self.on_check_refused(
@@ -366,7 +369,7 @@ impl Rebuild {
         let journal = self.job.as_ref().map(|job| job.journal.clone()).unwrap_or_default();
         PhaseRequest {
             data_dir: cx.server.data_dir(),
-            cluster: cx.core.cluster(),
+            cluster: cx.core.cluster().or(journal.import),
             dropped: self.dropped_by(cx, &journal),
             journal,
         }

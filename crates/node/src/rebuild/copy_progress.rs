@@ -22,7 +22,8 @@ impl Rebuild {
 
 impl Job {
     fn copies(&self) -> bool {
-        self.is_active() && self.journal.phase == Phase::Copy && self.journal.backup.is_none()
+        let has_member_as_donor = self.journal.backup.is_none() && self.journal.import.is_none();
+        self.is_active() && self.journal.phase == Phase::Copy && has_member_as_donor
     }
 }
 

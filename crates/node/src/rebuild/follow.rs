@@ -9,6 +9,14 @@ use xenon_plan::rebuild::{Phase, RebuildReason, Stuck};
 
 impl Rebuild {
     pub(super) fn check_replication(&mut self, cx: &Context, out: &mut Out) {
+        if self.job.as_ref().is_some_and(|job| job.journal.import.is_some()) {
+            return self.enter(
+                cx,
+                out,
+                Phase::Clean,
+                "mysqld serves the imported data, read-only".to_owned(),
+            );
+        }
         if cx.core.record().config.is_none() {
             let line = "mysqld serves the backup's data, read-only; this node belongs to no cluster yet (add it, or \
                         form one: xenoncli cluster add)";

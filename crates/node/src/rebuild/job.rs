@@ -168,8 +168,8 @@ impl Job {
         self.obstacle.clear();
         self.progress = Progress::default();
         let number = self.journal.tries + 1;
-        // A backup that is damaged or does not start will not be better the next time.
-        let may_repeat = may_repeat && self.journal.backup.is_none();
+        // A backup that is damaged or does not start will not be better the next time. An import repeats its own copies.
+        let may_repeat = may_repeat && self.journal.backup.is_none() && self.journal.import.is_none();
         let pause = retry_delay_s(number, self.journal.automatic).filter(|_| may_repeat);
         let (word, at) = (self.journal.word(), self.journal.phase);
         match pause {

@@ -12,6 +12,7 @@ mod copy_progress;
 mod donor;
 mod follow;
 pub(crate) mod import;
+mod import_copy;
 mod job;
 mod lock;
 mod member_status;

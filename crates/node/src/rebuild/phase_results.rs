@@ -207,7 +207,12 @@ impl Rebuild {
         true
     }
 
-    fn on_checked(&mut self, cx: &Context, out: &mut Out, checked: Result<Admission, BlockedRepair>) {
+    pub(super) fn on_checked(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        checked: Result<Admission, BlockedRepair>,
+    ) {
         let caller = self.job.as_ref().and_then(|job| job.reply);
         let has_disconnected = caller.is_some_and(|caller| out.has_disconnected(caller));
         let Some(job) = &mut self.job else { return };

@@ -119,7 +119,7 @@ impl ImportFacts {
         Series { mariadb: self.dialect.is_mariadb(), major, minor }
     }
 
-    fn lacks<'a>(&self, wanted: &[&'a str]) -> Vec<&'a str> {
+    pub(super) fn lacks<'a>(&self, wanted: &[&'a str]) -> Vec<&'a str> {
         if self.privileges.contains("ALL PRIVILEGES") {
             return Vec::new();
         }
@@ -151,9 +151,7 @@ impl ImportFacts {
 
     /// Returns the age at which binary logs expire, or 0 if they never do.
     fn retention_s(&self) -> u64 {
-        let seconds = self.variable("binlog_expire_logs_seconds").parse().unwrap_or(0);
-        let days: u64 = self.variable("expire_logs_days").parse().unwrap_or(0);
-        if seconds > 0 { seconds } else { days * 86_400 }
+        super::retention_s(self.variable("binlog_expire_logs_seconds"), self.variable("expire_logs_days"))
     }
 
     /// Extends a remedy if the account may be that of a managed service, which allows no `SET GLOBAL`.

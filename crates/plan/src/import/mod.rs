@@ -3,13 +3,17 @@
 //! The source and the cluster never both accept writes, and whichever opens has everything that the other acknowledged (I14).
 
 mod assessment;
+mod method;
 mod obstacle;
+mod pace;
 mod provider;
 pub mod settings;
 pub mod write_paths;
 
 pub use assessment::{Assessment, ImportAccount, ImportFacts, assess};
+pub use method::{clone_obstacle, favours_physical_copy};
 pub use obstacle::{Obstacle, Risk, unaccepted};
+pub use pace::{ImportProgress, KeptLogs, LogOutlook, retention_s};
 pub use provider::is_provider_account;
 
 use crate::brief;

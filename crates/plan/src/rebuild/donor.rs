@@ -95,7 +95,7 @@ pub(super) fn series(version: &str) -> Option<(u16, u16)> {
 
 /// Returns whether CLONE supports these versions: the same series, and before 8.0.37 the same point release. The
 /// servers check unknown versions themselves.
-pub(super) fn can_clone(donor: &str, recipient: &str) -> bool {
+pub(crate) fn can_clone(donor: &str, recipient: &str) -> bool {
     let Some((from, to)) = ServerVersion::parse(donor).zip(ServerVersion::parse(recipient)) else {
         return true;
     };

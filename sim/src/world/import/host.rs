@@ -101,6 +101,7 @@ fn plan_of(world: &World) -> ImportPlan {
         nodes,
         witnesses: Vec::new(),
         throttle_mib_s: 0,
+        accepted: None,
         row_bytes: 0,
         is_controllable: true,
         has_way_back: true,
@@ -299,6 +300,11 @@ impl ImportHost for SimHost {
             world.status_of(at, &node).ok()?.cluster.is_none().then_some(())
         })
         .await
+    }
+
+    /// The simulated source has no settings.
+    async fn require_accepted_settings(&mut self) -> Result<(), Refusal> {
+        Ok(())
     }
 
     async fn has_any_cluster(&self, _: Duration) -> bool {

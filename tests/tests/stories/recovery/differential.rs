@@ -3,6 +3,7 @@
 
 mod fingerprint;
 mod generator;
+mod imported;
 
 use super::shop::Shop;
 use anyhow::{Context, Result, ensure};

@@ -24,12 +24,13 @@ pub(crate) use stream::{
 
 use error::{JobError, Result};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use xenon_backup::{
-    CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout, Scratch,
-    ScratchOptions, Swap, SwapState, clone_data, rebuild_dir, with_mysqld_stopped,
+    AccountName, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, ExternalFiles, Layout,
+    Scratch, ScratchOptions, Swap, SwapState, clone_data, rebuild_dir, with_mysqld_stopped,
 };
 use xenon_gtid::GtidSet;
 use xenon_mysql::{MysqlClient, PeerTls, Secret};
@@ -45,6 +46,8 @@ const SCRATCH_START_TIMEOUT: Duration = Duration::from_secs(180);
 const SCRATCH_MIB: u32 = 64;
 /// Timeout for killing a running copy.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+/// CLONE resumes after a broken link for five minutes, and the link to the source of an import may be a long one.
+const SOURCE_STALL_TIMEOUT: Duration = Duration::from_secs(330);
 /// How long this node's own server may take to report what data it has.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -83,6 +86,17 @@ pub(crate) struct CopyRequest {
     pub(crate) stream: Option<StreamCopyRequest>,
     /// W3: the transactions to quarantine. `None` keeps all of the old data.
     pub(crate) dropped: Option<Dropped>,
+    /// Set for the physical copy of an import.
+    pub(crate) import: Option<ImportedCopy>,
+}
+
+/// M1: the ways in which the copy of an import differs from that of a member.
+#[derive(Debug, Clone)]
+pub(crate) struct ImportedCopy {
+    /// The accounts of this node's server, which replace those of the copy.
+    pub(crate) kept_accounts: BTreeSet<AccountName>,
+    /// The donor, if it is the source.
+    pub(crate) source: Option<MysqlClient>,
 }
 
 pub(crate) type ProgressSender = mpsc::Sender<WorkProgress>;
@@ -146,20 +160,30 @@ async fn clone(
     to: PathBuf,
     progress_tx: &ProgressSender,
 ) -> Result {
-    let order = CloneRequest {
-        from: CloneFrom::Donor(donor_of(order)),
-        to,
-        limits: CloneLimits {
-            data_mib_per_s: order.throttle_mib_s,
-            network_mib_per_s: order.throttle_mib_s,
-            ..CloneLimits::default()
-        },
+    let source = order.import.as_ref().and_then(|import| import.source.as_ref());
+    let mut limits = CloneLimits {
+        data_mib_per_s: order.throttle_mib_s,
+        network_mib_per_s: order.throttle_mib_s,
+        ..CloneLimits::default()
     };
+    if source.is_some() {
+        limits.stall_timeout = SOURCE_STALL_TIMEOUT;
+    }
+    let request = CloneRequest { from: CloneFrom::Donor(donor_of(order)), to, limits };
     let (progress, seen) = watch::channel(CopyProgress::default());
-    let cloning = clone_data(mysql_client, &order, &progress, std::future::pending::<()>());
+    let must_give_way = async {
+        match source {
+            Some(source) => xenon_backup::schema_change_waits(source, progress.subscribe()).await,
+            None => std::future::pending().await,
+        }
+    };
+    let cloning = clone_data(mysql_client, &request, &progress, must_give_way);
     let describe =
         |now: &CopyProgress| WorkProgress::Bytes { done: now.copied_bytes, total: now.estimate_bytes };
-    let done = runner::sample(Box::pin(cloning), seen, progress_tx, describe).await?.progress.copied_bytes;
+    let done = match runner::sample(Box::pin(cloning), seen, progress_tx, describe).await {
+        Err(CopyError::Cancelled { .. }) => return Err(JobError::GaveWay),
+        cloned => cloned?.progress.copied_bytes,
+    };
     let _ = progress_tx.send(WorkProgress::Bytes { done, total: done }).await;
     Ok(())
 }
@@ -176,7 +200,19 @@ pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) ->
         Some(stream) => stream::finalize_copy(order, stream, progress_tx).await?,
         None => GtidSet::new(),
     };
-    check_keys(&order.mysqld).await?;
+    let (scratch, copy) = open_copy(&order.mysqld).await?;
+    xenon_backup::check_keys(&scratch, &copy).await?;
+    if let Some(import) = &order.import {
+        let kept = &import.kept_accounts;
+        Box::pin(xenon_backup::keep_node_accounts(
+            &scratch,
+            &copy,
+            &order.mysql_client,
+            kept,
+            rand::random(),
+        ))
+        .await?;
+    }
     // A backup tool verifies the pages that it streams, and a logical copy writes new ones.
     let is_streamed = order.stream.is_some();
     let (options, stamp) = (order.mysqld.clone(), order.stamp.clone());
@@ -214,10 +250,10 @@ pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) ->
     .await
 }
 
-/// Checks that this node's keyring decrypts the copy.
-async fn check_keys(options: &MysqldOptions) -> Result {
+/// Returns the options of a scratch server on the copy, and the copy's path.
+async fn open_copy(options: &MysqldOptions) -> Result<(ScratchOptions, PathBuf)> {
     let mysqld = options.clone();
-    let (scratch, copy) = blocking(move || {
+    blocking(move || {
         let layout = Layout::of(&mysqld)?;
         let work = rebuild_dir::open(&layout)?;
         let copy = work.path().join(COPY_DIR);
@@ -226,8 +262,7 @@ async fn check_keys(options: &MysqldOptions) -> Result {
         }
         Ok((ScratchOptions::new(mysqld, work, SCRATCH_MIB), copy))
     })
-    .await?;
-    xenon_backup::check_keys(&scratch, &copy).await.map_err(JobError::from)
+    .await
 }
 
 /// Moves the old data aside and the copy into its place.

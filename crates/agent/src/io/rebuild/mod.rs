@@ -76,7 +76,10 @@ async fn carry_out(
     let places = Some(places).filter(|(of, _)| *of == began).map(|(_, places)| places).unwrap_or_default();
     let kept = JournalFile { journal: order.journal.clone(), places: places.clone() };
     let file = journal::file(context.meta_dir());
-    let for_copy = copy_request(context, &order, places);
+    let mut for_copy = copy_request(context, &order, places);
+    if order.journal.import.is_some() {
+        context.importer.adapt_copy(&order.journal, &mut for_copy);
+    }
     let host = &RealHost::new(context, order.data_dir.clone());
     match work {
         RebuildWork::SaveJournal => PhaseOutcome::JournalSaved(journal::save(&file, kept).await),
@@ -168,6 +171,7 @@ fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> c
             reason: dropped.reason.clone(),
             why: dropped.why.clone(),
         }),
+        import: None,
     }
 }
 

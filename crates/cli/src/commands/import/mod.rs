@@ -46,9 +46,13 @@ pub(crate) enum ImportCommand {
     /// Show each node's progress.
     #[command(after_help = "Example:\n  xenoncli import status")]
     Status,
-    /// Compare all tables on every node with the source, while its clients go on writing.
+    /// Compare the rows, definitions and grants on every node with the source, while its clients go on writing.
     #[command(after_help = "Example:\n  xenoncli import verify")]
-    Verify,
+    Verify {
+        /// Allow other definitions or grants for these databases, objects (schema.name) and users, separated by commas.
+        #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+        accept: Vec<String>,
+    },
     /// Close the source, and form the cluster with all of its transactions.
     #[command(after_help = "Examples:\n  \
         xenoncli import cutover --dry-run\n  \
@@ -97,7 +101,7 @@ pub(crate) async fn run(command: ImportCommand, access: &Access, output: Output)
             start(session, &source, throttle, no_wait, output).await
         }
         ImportCommand::Status => progress::show(session, output).await,
-        ImportCommand::Verify => progress::verify(session, output).await,
+        ImportCommand::Verify { accept } => progress::verify(session, &accept, output).await,
         ImportCommand::Cutover(it) => switch::cut_over(session, &it.command, it.asks(), output).await,
         ImportCommand::Revert(it) => switch::revert(session, it.asks(), output).await,
         ImportCommand::Finish(it) => switch::finish(session, it.asks(), output).await,

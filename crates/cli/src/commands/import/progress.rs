@@ -6,7 +6,8 @@ use crate::output::{self, Output, note};
 use crate::session::{Answer, Session};
 use crate::views::Object;
 use serde_json::json;
-use xenon_api::{ImportPhase, ImportRequest, ImportStatus, Verification};
+use xenon_api::{CopyMethod, ImportPhase, ImportRequest, ImportStatus, Verification};
+use xenon_diagnosis::text::span;
 use xenon_operations::import::{Progress, Survey, demand, import_of, wait_for_nodes};
 
 pub(super) async fn survey(session: &Session) -> Outcome<Survey> {
@@ -62,11 +63,19 @@ fn copying(import: &ImportStatus) -> String {
     if done_mib > total_mib {
         return format!("copying, {done_mib} MiB, which is more than the source's statistics predicted");
     }
-    format!("copying, {done_mib} of about {total_mib} MiB")
+    let left = import.eta_s.map(|seconds| format!(", about {} left", span(seconds))).unwrap_or_default();
+    match import.method {
+        Some(CopyMethod::Logical) if import.bytes_checked > 0 => {
+            format!("checking the copy, {} of {done_mib} MiB{left}", import.bytes_checked >> 20)
+        }
+        Some(CopyMethod::Logical) | None => format!("copying, {done_mib} of about {total_mib} MiB{left}"),
+        Some(method) => format!("copying by {}, {done_mib} of about {total_mib} MiB{left}", method.word()),
+    }
 }
 
 fn details(import: &ImportStatus) -> Vec<String> {
-    let mut lines: Vec<String> = import.problem.iter().chain(&import.divergence).cloned().collect();
+    let mut lines: Vec<String> =
+        import.problem.iter().chain(&import.warning).chain(&import.divergence).cloned().collect();
     match import.verification.as_ref().filter(|_| import.phase == ImportPhase::Following) {
         Some(Verification::Equal { tables }) => {
             lines.push(format!("all {tables} table(s) were equal at the last comparison"))
@@ -94,6 +103,8 @@ async fn wait(session: &Session, is_done: impl Fn(&ImportStatus) -> bool) -> Out
     let report = |survey: &Survey| {
         let states: Vec<_> = survey.answers.iter().map(|it| format!("{}: {}", it.id, state_of(it))).collect();
         note(&names(session, survey).substitute(&states.join("; ")));
+        let warning = survey.answers.iter().find_map(|answer| import_of(answer)?.warning.as_ref());
+        warning.iter().for_each(|text| note(&output::printable(text)));
     };
     match wait_for_nodes(async || survey(session).await, is_done, report).await? {
         Progress::Done(survey) => Ok(survey),
@@ -118,19 +129,27 @@ pub(super) async fn await_copies(session: &Session, output: Output) -> Outcome {
     output::done(output, session.local(), &message)
 }
 
-pub(super) async fn verify(session: &Session, output: Output) -> Outcome {
-    for answer in survey(session).await?.answers {
-        demand(session, &answer.id, ImportRequest::Verify).await?;
+pub(super) async fn verify(session: &Session, accept: &[String], output: Output) -> Outcome {
+    let before = survey(session).await?;
+    // The founder is the first node of the plan. The others wait for its result, and then compare themselves with it.
+    for node in &before.own.nodes {
+        demand(session, node.as_str(), ImportRequest::Verify { accept: accept.to_vec() }).await?;
     }
     let survey = wait(session, |import| import.phase == ImportPhase::Following).await?;
     let is_equal = |import: &ImportStatus| matches!(import.verification, Some(Verification::Equal { .. }));
     match survey.own.verification {
         Some(Verification::Equal { tables }) if survey.all(is_equal) => {
-            let message =
-                format!("all {tables} table(s) are equal on {} and on every node", survey.own.source);
-            output::done(output, session.local(), &message)
+            let message = format!(
+                "all {tables} table(s) are equal on {} and on every node, and so are the definitions and grants",
+                survey.own.source
+            );
+            let but = if accept.is_empty() { "" } else { " that you have not accepted" };
+            output::done(output, session.local(), &format!("{message}{but}"))
         }
-        _ => Err(Failure::new(format!("the tables are not known to be equal:\n{}", text(session, &survey)))
-            .hint("remove the cause, and repeat the command")),
+        _ => Err(Failure::new(format!(
+            "the nodes are not known to equal the source:\n{}",
+            text(session, &survey)
+        ))
+        .hint("remove the cause, and repeat the command")),
     }
 }

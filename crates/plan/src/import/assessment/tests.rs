@@ -163,3 +163,28 @@ fn restored_data_must_be_continued_by_the_binary_logs() {
         assert_eq!(assess(&source, &node, "xenon").obstacles.is_empty(), is_accepted, "{restored}");
     }
 }
+
+#[test]
+fn clone_is_used_only_where_it_spares_the_source() {
+    use crate::import::{clone_obstacle, favours_physical_copy};
+    let node = server("8.4.2", "1");
+    let mut suitable = ImportFacts { row_bytes: 1 << 30, ..server("8.4.0", "9") };
+    for (name, value) in [("clone_max_concurrency", "16"), ("clone_block_ddl", "OFF")] {
+        suitable.variables.insert(name.to_owned(), value.to_owned());
+    }
+    assert_eq!(clone_obstacle(&suitable, &node), None);
+    let mut blocking = suitable.clone();
+    blocking.variables.remove("clone_block_ddl");
+    for (source, cause) in [
+        (server("5.7.20", "9"), "no CLONE"),
+        (server("8.0.33", "9"), "cannot clone"),
+        (server("8.4.2", "9"), "not loaded"),
+        (blocking, "blocks schema changes"),
+        (ImportFacts { privileges: BTreeSet::new(), ..suitable.clone() }, "BACKUP_ADMIN"),
+        (ImportFacts { accounts: account("rdsadmin", ""), ..suitable.clone() }, "managed"),
+    ] {
+        assert!(clone_obstacle(&source, &node).is_some_and(|why| why.contains(cause)), "{cause}");
+    }
+    assert_eq!([0, 1, 8].map(|throttle| favours_physical_copy(&suitable, throttle)), [true, false, true]);
+    assert!(!favours_physical_copy(&node, 0));
+}

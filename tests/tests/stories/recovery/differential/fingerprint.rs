@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
-use xenon_testkit::Sql;
+use xenon_testkit::{Account, Node, Sql};
 use xenon_tests::HEALS;
 
 /// The results of queries, by the query's text without the schema.
@@ -62,6 +62,37 @@ pub(super) async fn fingerprint(sql: &mut Sql, schema: &str) -> Result<Fingerpri
             _ => queries.push(rows(format!("HEX(CONCAT({column}))"))),
         }
     }
+    answers(sql, queries).await
+}
+
+/// Describes the stored programs and the grants, and what an application's statements return under the server's settings.
+pub(super) async fn programs_and_grants(server: &Node, mut admin: Sql) -> Result<Fingerprint> {
+    let listing = |table: &str, kind: &str, columns: &str| {
+        format!(
+            "SELECT CONCAT_WS(' ', DEFINER, {columns}) FROM information_schema.{table} WHERE {kind}_SCHEMA = 'shop'"
+        )
+    };
+    let definitions = vec![
+        listing("ROUTINES", "ROUTINE", "ROUTINE_NAME, ROUTINE_DEFINITION, SQL_MODE"),
+        listing("TRIGGERS", "TRIGGER", "TRIGGER_NAME, EVENT_OBJECT_TABLE, ACTION_STATEMENT"),
+        listing("EVENTS", "EVENT", "EVENT_NAME, EVENT_DEFINITION, EXECUTE_AT, TIME_ZONE"),
+        listing("VIEWS", "TABLE", "TABLE_NAME, VIEW_DEFINITION"),
+        "SHOW GRANTS FOR clerk".to_owned(),
+        "SHOW GRANTS FOR auditor".to_owned(),
+    ];
+    let mut all = answers(&mut admin, definitions).await?;
+    let mut clerk =
+        Sql::connect(server, &Account { user: "clerk".to_owned(), password: "clerk".to_owned() }).await?;
+    let statements = [
+        "SELECT shop.share(1)",
+        "SELECT week FROM shop.weeks",
+        "SELECT CONCAT_WS(' ', FROM_UNIXTIME(1772308800), WEEK('2027-01-03'), 1 / 7)",
+    ];
+    all.0.extend(answers(&mut clerk, statements.map(str::to_owned).into()).await?.0);
+    Ok(all)
+}
+
+async fn answers(sql: &mut Sql, queries: Vec<String>) -> Result<Fingerprint> {
     let mut results = BTreeMap::new();
     for query in queries {
         let mut rows: Vec<String> = sql.rows(&query, HEALS).await?;

@@ -8,6 +8,8 @@ use xenon_testkit::Flavor;
 
 const TABLES: usize = 4;
 const ZONES: [&str; 4] = ["CET-1CEST,M3.5.0,M10.5.0/3", "<+08>-8", "EST5EDT,M3.2.0,M11.1.0", "<+0545>-5:45"];
+const OFFSETS: [&str; 3] = ["+08:00", "-03:30", "+05:45"];
+const PRIVILEGES: [&str; 5] = ["SELECT", "INSERT", "UPDATE", "DELETE", "SELECT (id)"];
 /// Unix times near midnight in some of the zones, and in the hours that their clock changes repeat.
 const TIMES: [u64; 6] =
     [1_772_308_800, 1_772_321_400, 1_782_858_600, 1_792_889_400, 1_792_893_000, 1_793_512_800];
@@ -90,6 +92,10 @@ impl Generator {
         ZONES[self.random.random_range(0..ZONES.len())].to_owned()
     }
 
+    pub(super) fn offset(&mut self) -> String {
+        OFFSETS[self.random.random_range(0..OFFSETS.len())].to_owned()
+    }
+
     pub(super) fn option_lines(&mut self) -> Vec<String> {
         vec![
             format!("innodb_ft_min_token_size={}", self.random.random_range(1..=2)),
@@ -124,6 +130,33 @@ impl Generator {
         statements
     }
 
+    /// Adds a view, a function, a trigger and an event, and the user `clerk` with a role and random grants.
+    pub(super) fn programs_and_accounts(&mut self) -> Vec<String> {
+        let factor = self.random.random_range(2..99);
+        let mut statements = vec![
+            format!(
+                "CREATE FUNCTION shop.share(n INT) RETURNS VARCHAR(40) DETERMINISTIC RETURN n / {factor}"
+            ),
+            "CREATE VIEW shop.weeks AS SELECT id, CONCAT(WEEK(at)) AS week FROM shop.checked".to_owned(),
+            format!(
+                "CREATE TRIGGER shop.mark BEFORE INSERT ON shop.wide FOR EACH ROW SET NEW.text1 = {factor}"
+            ),
+            "CREATE EVENT shop.expire ON SCHEDULE AT '2037-01-01' DO DELETE FROM shop.sessions".to_owned(),
+            "CREATE USER clerk IDENTIFIED BY 'clerk'".to_owned(),
+            "CREATE ROLE auditor".to_owned(),
+            "GRANT auditor TO clerk".to_owned(),
+            "GRANT EXECUTE ON FUNCTION shop.share TO clerk".to_owned(),
+            "GRANT SELECT ON shop.weeks TO clerk".to_owned(),
+        ];
+        for table in 0..TABLES {
+            for grantee in ["clerk", "auditor"] {
+                let privilege = PRIVILEGES[self.random.random_range(0..PRIVILEGES.len())];
+                statements.push(format!("GRANT {privilege} ON shop.t{table} TO {grantee}"));
+            }
+        }
+        statements
+    }
+
     pub(super) fn changes(&mut self) -> Vec<String> {
         self.round += 1;
         let moved = format!("shop.moved{}", self.round);
@@ -141,7 +174,7 @@ impl Generator {
         statements
     }
 
-    fn change(&mut self) -> String {
+    pub(super) fn change(&mut self) -> String {
         let at = self.random.random_range(0..TABLES);
         let mut assignments = String::new();
         for feature in self.tables[at].clone() {

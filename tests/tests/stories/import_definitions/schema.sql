@@ -1,0 +1,61 @@
+SET NAMES utf8mb4;
+CREATE DATABASE rich CHARACTER SET utf8;
+USE rich;
+CREATE TABLE parent (
+  id INT UNSIGNED AUTO_INCREMENT PRIMARY KEY,
+  code CHAR(3) CHARACTER SET latin1 COLLATE latin1_bin NOT NULL DEFAULT 'a b',
+  padded INT(5) ZEROFILL,
+  flag TINYINT(1) DEFAULT 1,
+  raw BINARY(2) DEFAULT X'00FF',
+  bits BIT(3) DEFAULT b'101',
+  born YEAR,
+  price DECIMAL(8, 2) DEFAULT 1.5 COMMENT 'in (whole) cents, it''s said',
+  size ENUM('s', 'm') DEFAULT 'm',
+  changed TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP,
+  label VARCHAR(20) AS (CONCAT(code, '-')) VIRTUAL,
+  shapes GEOMETRYCOLLECTION,
+  notes TEXT CHARACTER SET utf8mb4,
+  UNIQUE KEY by_code (code) USING BTREE,
+  KEY by_notes (notes(10)) COMMENT 'short',
+  FULLTEXT KEY words (notes)
+) ROW_FORMAT = DYNAMIC COMMENT 'parents';
+CREATE TABLE child (
+  id BIGINT PRIMARY KEY,
+  parent INT UNSIGNED,
+  other INT UNSIGNED,
+  CONSTRAINT of_parent FOREIGN KEY (parent) REFERENCES parent (id) ON DELETE CASCADE ON UPDATE RESTRICT,
+  FOREIGN KEY (other) REFERENCES parent (id) ON DELETE NO ACTION
+) CHARACTER SET utf8mb4;
+CREATE TABLE days (day DATE NOT NULL, n INT)
+  PARTITION BY RANGE (YEAR(day)) (PARTITION p0 VALUES LESS THAN (2020), PARTITION p1 VALUES LESS THAN MAXVALUE);
+CREATE TABLE `größe (1)` (`a b` INT, `key` INT, KEY `x (y)` (`a b`)) ENGINE = MyISAM;
+CREATE TABLE typed (n INT);
+CREATE TABLE defaulted (n INT DEFAULT 1);
+CREATE TABLE narrow (n INT, gone INT);
+INSERT INTO parent (code, notes) VALUES ('one', 'first'), ('two', NULL);
+INSERT INTO child VALUES (1, 1, 2);
+CREATE FUNCTION shout(s VARCHAR(10), n INT) RETURNS VARCHAR(20) DETERMINISTIC RETURN CONCAT(UPPER(s), REPEAT('!', n));
+CREATE FUNCTION twice(n INT) RETURNS INT DETERMINISTIC RETURN 2 * n;
+CREATE PROCEDURE Tidy(IN since DATE) COMMENT 'nightly' BEGIN /* old */ DELETE FROM days WHERE day < since; DO 1; END;
+create trigger rich.first_check before insert on rich.child for each row set NEW.id = ABS(NEW.id);
+CREATE TRIGGER second_check BEFORE INSERT ON child FOR EACH ROW PRECEDES first_check SET @seen = "x";
+CREATE EVENT cleanup ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01 00:00:00' DO CALL Tidy('2000-01-01');
+CREATE EVENT paused ON SCHEDULE AT '2037-01-01 00:00:00' ON COMPLETION PRESERVE DISABLE DO DO 1;
+CREATE VIEW joined AS SELECT p.id, CONCAT(p.code, p.notes, 'é') AS text, shout(p.code, 1), COUNT(*), CAST(c.id AS CHAR) AS c
+  FROM parent p LEFT JOIN child c ON c.parent = p.id WHERE p.code REGEXP '^o' OR NOT p.flag GROUP BY p.id, c.id;
+CREATE SQL SECURITY INVOKER VIEW small AS SELECT id, price FROM parent WHERE price < 5 WITH CHECK OPTION;
+CREATE VIEW plain AS SELECT n FROM typed;
+CREATE USER reader IDENTIFIED BY 'reader' WITH MAX_USER_CONNECTIONS 5;
+CREATE USER writer@'10.%' IDENTIFIED BY 'writer' PASSWORD EXPIRE INTERVAL 90 DAY;
+ALTER USER writer@'10.%' PASSWORD EXPIRE;
+CREATE USER owner IDENTIFIED BY 'owner' ACCOUNT LOCK;
+CREATE USER visitor IDENTIFIED BY 'visitor';
+GRANT SELECT (id, code), UPDATE (price) ON rich.parent TO reader;
+GRANT EXECUTE ON PROCEDURE rich.Tidy TO reader;
+GRANT SELECT ON rich.small TO reader WITH GRANT OPTION;
+GRANT ALL ON rich.* TO writer@'10.%';
+GRANT PROCESS, REPLICATION CLIENT ON *.* TO writer@'10.%';
+GRANT ALL ON *.* TO owner WITH GRANT OPTION;
+CREATE TABLE dropped (n INT);
+GRANT SELECT ON rich.dropped TO reader;
+DROP TABLE dropped;
