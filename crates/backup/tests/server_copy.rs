@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use xenon_backup::{
     BackupToolPaths, CloneFrom, CloneLimits, CloneRequest, CopyError, CopyProgress, Donor, Layout, Scratch,
     ScratchOptions, Swap, SwapState, WorkDir, backup_method, check_complete, chown_like, clone_data,
-    dir_facts, files_outside, left_out_by_clone, strip_identity, sync_all,
+    dir_facts, files_outside, left_out_by_clone, schema_change_waits, strip_identity, sync_all,
 };
 use xenon_mysql::{PeerTls, Secret};
 use xenon_plan::rebuild::CopyMethod;
@@ -310,6 +310,30 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
         matches!(error, CopyError::TooSlow { after_ms: 5_000, .. }) || error.is_donor_failure(),
         "{error}"
     );
+}
+
+/// At 1 MiB a second, a rename waits for more than a second for the block that is being sent.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_server_a_slow_clone_gives_way_to_a_schema_change() {
+    let (donor, server) = tokio::join!(with_rows(191, ""), Server::start(192));
+    let work = work_dir(&server);
+    let mut slow = request(CloneFrom::Donor(donor_of(&donor)), &work.path().join("data"));
+    slow.limits.data_mib_per_s = 1;
+    let progress = progress();
+    let must_give_way = schema_change_waits(&donor.mysql_client, progress.subscribe());
+    let renames = async {
+        loop {
+            donor
+                .sql("RENAME TABLE d.t TO d.other; DO SLEEP(0.1); RENAME TABLE d.other TO d.t; DO SLEEP(0.1)")
+                .await;
+        }
+    };
+    tokio::select! {
+        cloned = clone_data(&server.mysql_client, &slow, &progress, must_give_way) => {
+            assert!(matches!(cloned, Err(CopyError::Cancelled { .. })), "{cloned:?}");
+        }
+        () = renames => {}
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,8 @@ use crate::{
     ANSWER_TIMEOUT, Agents, Attempt, Failure, Outcome, REQUEST_TIMEOUT, ask, ask_each, execute, leader,
     status, switch_over, wait_until,
 };
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use xenon_api::{AdoptRequest, NodeStatus, Operation, Request, Response};
 use xenon_diagnosis::{NotReady, not_ready};
 use xenon_election::NodeId;

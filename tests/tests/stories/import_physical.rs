@@ -116,6 +116,18 @@ fn mariadb_streams_the_founders_files() -> Result<()> {
     })
 }
 
+/// The node takes the end of these sessions for a network failure.
+async fn break_connections_of_clone(import: &Import) -> Result<()> {
+    let sessions = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'clone'";
+    let mut source = import.source_admin().await?;
+    let sessions: Vec<u64> = source.rows(sessions, HEALS).await?;
+    ensure!(!sessions.is_empty(), "no CLONE runs");
+    for session in sessions {
+        source.run(&format!("KILL {session}"), HEALS).await?;
+    }
+    Ok(())
+}
+
 #[test]
 fn nightly_a_clone_survives_an_abort_and_a_crash() -> Result<()> {
     importing(Flavor::MySql, 1, &[CLONE_PLUGIN], async |import, account| {
@@ -130,8 +142,15 @@ fn nightly_a_clone_survives_an_abort_and_a_crash() -> Result<()> {
         import.wait_for(0, "clones the source", copies_by(CopyMethod::Clone)).await?;
         import.cluster.kill_node(0)?;
         import.cluster.start_agent(0)?;
+        import.wait_for(0, "clones the source again", copies_by(CopyMethod::Clone)).await?;
+        let began = import.cluster.status(0).await?.job.map(|job| job.started_unix_ms);
+        break_connections_of_clone(import).await?;
         import.wait_until_following().await?;
         donor_of(import, 0).await?;
+        ensure!(
+            import.cluster.status(0).await?.job.map(|job| job.started_unix_ms) == began,
+            "it began again"
+        );
         verify_and_cut_over(import, &account).await
     })
 }

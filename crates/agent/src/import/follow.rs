@@ -155,6 +155,7 @@ impl Import {
         self.follower.retry_at = None;
         self.follower.last_pause = Duration::ZERO;
         self.follower.rejected_at = None;
+        self.follower.physical_failures = 0;
         self.update(cx, |record| record.stop = None).await
     }
 

@@ -27,8 +27,8 @@ pub async fn cut_over(host: &mut impl ImportHost, dry_run: bool) -> Result<Strin
         return Err(Refusal { ask: Some(founder.clone()), ..refusal });
     }
     reopen_after_failed_cutover(host).await?;
-    host.require_accepted_settings().await?;
     let is_closed = preflight(host).await?;
+    host.require_accepted_settings().await?;
     let variable = require_no_write_paths(host, is_closed).await?;
     if dry_run {
         return Ok(preview(host, &variable));
