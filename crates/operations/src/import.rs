@@ -29,9 +29,8 @@ impl Survey {
     /// That node has no import.
     pub async fn take(agents: &impl Agents, first: NodeStatus) -> Outcome<Survey> {
         let Some(own) = first.import else {
-            return Err(
-                Failure::new("this node has no import, or it is finished").hint("see xenoncli import --help")
-            );
+            return Err(Failure::new("this node has no import, or it is finished or aborted")
+                .hint("see xenoncli import --help"));
         };
         let members = first.members.iter().filter(|member| !member.witness).map(|member| &member.id);
         let ids: Vec<_> =

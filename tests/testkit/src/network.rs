@@ -217,6 +217,20 @@ impl Network {
         self.change(|hosts| hosts.closed_ports = ports.iter().copied().collect())
     }
 
+    /// Resets the connection from this client port at both ends, as a router that has lost its state does.
+    ///
+    /// # Errors
+    /// The rules cannot be set.
+    pub fn reset_connection(&self, client_port: u16) -> Result<()> {
+        let rules = format!(
+            "add table inet faults\n\
+             add chain inet faults resets {{ type filter hook output priority 0; }}\n\
+             add rule inet faults resets tcp sport {client_port} tcp flags & rst == 0 reject with tcp reset\n\
+             add rule inet faults resets tcp dport {client_port} tcp flags & rst == 0 reject with tcp reset\n"
+        );
+        self.lock().namespaces.values().try_for_each(|host| host.run("nft", &["-f", "-"], &rules))
+    }
+
     /// Like [`Network::close_ports`], but leaves the other ports as they are.
     pub(crate) fn close_port(&self, host: usize, port: u16) -> Result<()> {
         self.change(|hosts| {

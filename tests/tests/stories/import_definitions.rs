@@ -14,7 +14,7 @@ const CHANGES: [(&str, &str, &str); 13] = [
     ("ALTER TABLE rich.defaulted ALTER n SET DEFAULT 2", "rich.defaulted", "the column `n` is"),
     ("ALTER TABLE rich.parent DROP KEY by_notes", "rich.parent", "the node lacks KEY `by_notes`"),
     ("ALTER TABLE rich.child DROP FOREIGN KEY of_parent", "rich.child", "lacks CONSTRAINT `of_parent`"),
-    ("ALTER TABLE rich.days DROP PARTITION p0", "rich.days", "the list of partitions differs"),
+    ("ALTER TABLE rich.days DROP PARTITION p0", "rich.days", "the node lacks the partition p0"),
     ("ALTER TABLE rich.`größe (1)` ENGINE = InnoDB", "rich.größe (1)", "the list of options is"),
     ("ALTER DATABASE rich CHARACTER SET latin1", "rich", "the database `rich`: the default collation"),
     ("ALTER FUNCTION rich.twice SQL SECURITY INVOKER", "rich.twice", "`twice`: the definition differs"),
@@ -26,7 +26,7 @@ const CHANGES: [(&str, &str, &str); 13] = [
         "lacks GRANT UPDATE (price) ON rich.parent",
     ),
     ("GRANT FILE ON *.* TO writer@'10.%'", "writer", "only the node has GRANT FILE ON *.*"),
-    ("ALTER USER visitor IDENTIFIED BY 'other'", "visitor", "the password or a login option differs"),
+    ("ALTER USER visitor IDENTIFIED BY 'other'", "visitor", "the password, a login option or"),
 ];
 
 #[test]
@@ -68,8 +68,8 @@ fn compare(source: &Installation, nodes: Options) -> Result<()> {
             .iter()
             .fold(SCHEMA.to_owned(), |schema, name| schema.replace(name, &format!("{name}_later")));
         run(&mut source, &renamed).await?;
-        drop(source);
         xenoncli(&import.cluster, 0, &["import", "verify"])?;
+        names_a_placeholder_whose_view_works_again(&import, source).await?;
         names_each_difference(&import).await?;
         import.cluster.end()
     })
@@ -92,6 +92,14 @@ async fn copy_the_views_of_sys(source: &mut Sql) -> Result<()> {
         source.run(&format!("CREATE VIEW rich.of_sys{number} AS {query}"), HEALS).await?;
     }
     Ok(())
+}
+
+async fn names_a_placeholder_whose_view_works_again(import: &Import, mut source: Sql) -> Result<()> {
+    source.run("CREATE TABLE rich.dropped (n INT)", HEALS).await?;
+    source.run("GRANT SELECT ON rich.dropped TO reader", HEALS).await?;
+    let said = refusal(import, &["import", "verify"])?;
+    ensure!(said.contains("`rich`.`staged` works on the source by now"), "{said}");
+    source.run("CREATE OR REPLACE VIEW rich.staged AS SELECT n FROM rich.dropped", HEALS).await
 }
 
 async fn names_each_difference(import: &Import) -> Result<()> {

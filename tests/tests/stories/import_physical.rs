@@ -1,6 +1,6 @@
 //! An import copies files where the source or the founder allows it, and rows otherwise.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use std::time::Duration;
 use xenon_api::{CopyMethod, ImportStatus, JobState};
 use xenon_testkit::{Account, Flavor, Sql, random_text};
@@ -116,16 +116,13 @@ fn mariadb_streams_the_founders_files() -> Result<()> {
     })
 }
 
-/// The node takes the end of these sessions for a network failure.
 async fn break_connections_of_clone(import: &Import) -> Result<()> {
-    let sessions = "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'clone'";
-    let mut source = import.source_admin().await?;
-    let sessions: Vec<u64> = source.rows(sessions, HEALS).await?;
-    ensure!(!sessions.is_empty(), "no CLONE runs");
-    for session in sessions {
-        source.run(&format!("KILL {session}"), HEALS).await?;
-    }
-    Ok(())
+    let ports =
+        "SELECT SUBSTRING_INDEX(HOST, ':', -1) FROM information_schema.PROCESSLIST WHERE COMMAND = 'clone'";
+    let ports: Vec<u16> = import.source_admin().await?.rows(ports, HEALS).await?;
+    ensure!(!ports.is_empty(), "no CLONE runs");
+    let network = import.cluster.network().context("the cluster has no hosts")?;
+    ports.into_iter().try_for_each(|port| network.reset_connection(port))
 }
 
 #[test]

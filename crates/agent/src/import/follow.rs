@@ -264,8 +264,8 @@ impl Import {
             self.follower.rejected_at = rejected.map(|_| server.executed.clone());
         }
         let Some(channel) = channel else { return Ok(()) };
-        // Without a receiver, the server can report no lag although it is far behind.
-        if channel.receiver == ReceiverState::Running {
+        // Until the source has accepted the position and named a file, the server can report no lag although it is far behind.
+        if channel.receiver == ReceiverState::Running && !channel.source_log_file.is_empty() {
             self.follower.lag_s = channel.seconds_behind;
         }
         if !channel.applier_error.is_empty() {

@@ -4,6 +4,7 @@
 //! therefore ends them, as it ends those of any backup tool.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
@@ -36,6 +37,13 @@ pub(crate) const SESSION: &str = "SET NAMES utf8mb4; SET character_set_results =
 pub(crate) struct Server {
     options: Opts,
     pub(crate) dialect: Dialect,
+}
+
+/// The options hold a password.
+impl fmt::Debug for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Server").field("dialect", &self.dialect).finish_non_exhaustive()
+    }
 }
 
 impl Server {

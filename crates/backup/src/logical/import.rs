@@ -146,16 +146,20 @@ async fn transfer(
 
 /// A placeholder may replace only a view that does not work on the source either.
 pub(super) async fn require_invalid(source: &mut Connection, view: &str) -> Result<(), CopyError> {
-    match source.rows(format!("SELECT 1 FROM {view} LIMIT 0")).await {
-        Err(SqlError::Server { .. } | SqlError::AccessDenied { .. }) => Ok(()),
-        Err(error) => Err(error.into()),
-        Ok(_) => {
-            let cause = format!(
-                "the view {view} works on the source, but cannot be created here; check that the definers of what it \
-                 uses have their privileges on the nodes"
-            );
-            Err(CopyError::impossible(WHAT, cause))
-        }
+    if !is_valid_view(source, view).await? {
+        return Ok(());
+    }
+    let cause = format!(
+        "the view {view} works on the source, but cannot be created here; check that the definers of what it uses have \
+         their privileges on the nodes"
+    );
+    Err(CopyError::impossible(WHAT, cause))
+}
+
+pub(super) async fn is_valid_view(connection: &mut Connection, view: &str) -> Result<bool, SqlError> {
+    match connection.rows(format!("SELECT 1 FROM {view} LIMIT 0")).await {
+        Err(SqlError::Server { .. } | SqlError::AccessDenied { .. }) => Ok(false),
+        rows => rows.map(|_| true),
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use xenon_dialect::lexer::{Lexer, Syntax, Token};
 
-use super::canonical::{ANY, has_hex_literal, remove, words};
+use super::canonical::{ANY, remove, words};
 use super::outline::{Outline, Part};
 use crate::logical::accounts::Account;
 
@@ -48,8 +48,7 @@ impl ComparedGrants {
         remove(&mut login, &["password", "history", "default"]);
         remove(&mut login, &["password", ANY, ANY, "default"]);
         remove(&mut login, &["user", ANY]);
-        let is_series_specific = has_hex_literal(&login);
-        let login = Part::new("the password or a login option", login).series_specific_if(is_series_specific);
+        let login = Part::new("the password, a login option or the default role", login);
         let labels: BTreeSet<String> = account.grants.iter().flat_map(|line| self.labels(line)).collect();
         let grants = labels.into_iter().map(|label| Part::new(label, Vec::new()));
         Outline {

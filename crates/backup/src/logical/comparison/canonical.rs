@@ -16,7 +16,8 @@ pub(super) fn words(sql: &[u8], syntax: Syntax) -> Vec<String> {
         let last_byte = sql.len().checked_sub(lexer.rest.len() + 1).and_then(|at| sql.get(at));
         let is_name = last_byte == Some(&b'`') || last_byte == Some(&b'"') && syntax.ansi_quotes;
         match token {
-            Token::Quoted(string) if !is_name => words.push(format!("'{}", string.escape_ascii())),
+            Token::Quoted(string) if !is_name => words.push(string_word(&unescape(string, syntax))),
+            Token::Word([b'0', b'x', digits @ ..]) => words.push(string_word(&from_hex(digits))),
             Token::Quoted(name) | Token::Word(name) => words.push(lower_case(name)),
             Token::UserVariable(name) => words.push(format!("@{}", lower_case(name))),
             Token::SystemVariable(name) => words.push(format!("@@{}", lower_case(name))),
@@ -25,6 +26,33 @@ pub(super) fn words(sql: &[u8], syntax: Syntax) -> Vec<String> {
         }
     }
     words
+}
+
+fn string_word(value: &[u8]) -> String {
+    format!("'{}", value.escape_ascii())
+}
+
+/// Decodes the escapes that a server prints. MySQL 5.7 prints a password's hash as a string, and later series as digits.
+fn unescape(string: &[u8], syntax: Syntax) -> Vec<u8> {
+    let mut value = Vec::new();
+    let mut bytes = string.iter().copied();
+    while let Some(byte) = bytes.next() {
+        let is_escape = byte == b'\\' && !syntax.no_backslash_escapes || byte == b'\'';
+        value.extend(match is_escape.then(|| bytes.next()) {
+            None => Some(byte),
+            Some(Some(b'0')) => Some(0),
+            Some(Some(b'n')) => Some(b'\n'),
+            Some(Some(b'r')) => Some(b'\r'),
+            Some(Some(b'Z')) => Some(0x1a),
+            Some(escaped) => escaped,
+        });
+    }
+    value
+}
+
+fn from_hex(digits: &[u8]) -> Vec<u8> {
+    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
+    digits.chunks(2).map(|pair| byte(pair).unwrap_or(b'?')).collect()
 }
 
 pub(super) fn lower_case(name: &[u8]) -> String {
@@ -53,6 +81,9 @@ pub(super) fn canonical(sql: &[u8], schema: &str, syntax: Syntax) -> Vec<String>
 /// Stands for any word in a phrase.
 pub(super) const ANY: &str = "";
 
+/// Stands for any string in a phrase.
+pub(super) const ANY_STRING: &str = "'*";
+
 /// Removes each occurrence of a phrase.
 pub(super) fn remove(words: &mut Vec<String>, phrase: &[&str]) {
     replace(words, phrase, &[]);
@@ -74,13 +105,12 @@ pub(super) fn replace(words: &mut Vec<String>, phrase: &[&str], replacement: &[&
 }
 
 pub(super) fn starts_with(words: &[String], phrase: &[&str]) -> bool {
-    words.len() >= phrase.len()
-        && words.iter().zip(phrase).all(|(word, wanted)| *wanted == ANY || word == wanted)
-}
-
-/// Returns whether there is a binary value, which MySQL 5.7 prints as a string and later series as digits.
-pub(super) fn has_hex_literal(words: &[String]) -> bool {
-    words.iter().any(|word| word.starts_with("0x"))
+    let matches = |(word, wanted): (&String, &&str)| match *wanted {
+        ANY => true,
+        ANY_STRING => word.starts_with('\''),
+        _ => word == wanted,
+    };
+    words.len() >= phrase.len() && words.iter().zip(phrase).all(matches)
 }
 
 #[cfg(test)]
@@ -102,6 +132,8 @@ mod tests {
             ),
             ("SELECT * FROM other.t", "SELECT * FROM t", false),
             ("CHECK ((`a` <> _utf8mb4'x'))", "CHECK (a <> 'x')", true),
+            ("AS 'a\\0\\''", "AS 0x610027", true),
+            ("AS 0x610027", "AS 0x610028", false),
             ("DEFAULT 'x'", "DEFAULT 'X'", false),
             ("DEFAULT 'null'", "DEFAULT NULL", false),
             ("BEGIN DO 1; DO 2; END", "BEGIN DO 1; DO 3; END", false),

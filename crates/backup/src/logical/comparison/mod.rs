@@ -8,15 +8,15 @@ mod tables;
 
 use std::collections::BTreeSet;
 
-use xenon_dialect::Dialect;
 use xenon_gtid::GtidSet;
 use xenon_mysql::MysqlClient;
+use xenon_mysql::literal::identifier;
 
 use super::accounts::{AccountName, known_privileges};
 use super::catalog::{self, Access, Scope, Table};
 use super::connection::{Connection, Server};
 use super::definition::Definition;
-use super::import::unlogged;
+use super::import::{is_valid_view, unlogged};
 use super::objects::Objects;
 use super::rows::{RowFormat, TableCheck};
 use super::snapshot::DonorSnapshot;
@@ -48,7 +48,7 @@ struct SourceTable {
 pub struct Checksums {
     /// The position.
     pub position: GtidSet,
-    dialect: Dialect,
+    server: Server,
     tables: Vec<SourceTable>,
     objects: Objects,
     privileges: BTreeSet<String>,
@@ -74,7 +74,7 @@ impl Checksums {
             Ok(())
         };
         held.read(add).await?;
-        Ok(Checksums { position, dialect: server.dialect, tables, objects, privileges })
+        Ok(Checksums { position, server, tables, objects, privileges })
     }
 
     /// Returns the number of tables.
@@ -91,13 +91,14 @@ impl Checksums {
     async fn differences(self, server: Server, exempt: Exemptions) -> Result<Vec<String>, CopyError> {
         let mut connection = unlogged(&server).await?;
         let judge = outline::Judge {
-            is_same_series: self.dialect.version.series() == server.dialect.version.series(),
+            is_same_series: self.server.dialect.version.series() == server.dialect.version.series(),
             accepted: &exempt.accepted,
         };
         let mut differences = self.compare_tables(&mut connection, &judge).await?;
         "listing the stored programs, views and accounts".clone_into(&mut connection.what);
         let own = Objects::read(&mut connection, Scope::Application).await?;
         differences.extend(judge.all(programs::outlines(&self.objects), programs::outlines(&own)));
+        differences.extend(self.outdated_placeholders(&own, &judge).await?);
         differences.extend(self.compare_accounts(&mut connection, &own, &exempt, &judge).await?);
         Ok(differences)
     }
@@ -128,6 +129,24 @@ impl Checksums {
             }
         }
         differences.extend(others.iter().map(|name| format!("{name}: the source has no such table")));
+        Ok(differences)
+    }
+
+    /// A view works again when its missing table is created again, and its placeholder does not.
+    async fn outdated_placeholders(
+        &self,
+        own: &Objects,
+        judge: &outline::Judge<'_>,
+    ) -> Result<Vec<String>, CopyError> {
+        let mut differences = Vec::new();
+        for view in own.programs.iter().filter(|it| programs::is_placeholder(it)) {
+            let name = format!("{}.{}", identifier(&view.names.0), identifier(&view.names.1));
+            if is_valid_view(&mut self.server.connect().await?, &name).await? {
+                let what = " works on the source by now, and is a placeholder on the node; to replicate it, repeat its \
+                            definition on the source with CREATE OR REPLACE VIEW";
+                differences.extend(judge.unless_accepted(&programs::outline(view), what));
+            }
+        }
         Ok(differences)
     }
 

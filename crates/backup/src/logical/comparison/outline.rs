@@ -100,7 +100,7 @@ impl Judge<'_> {
         })
     }
 
-    fn unless_accepted(&self, object: &Outline, what: &str) -> Option<String> {
+    pub(super) fn unless_accepted(&self, object: &Outline, what: &str) -> Option<String> {
         let Outline { label, name, .. } = object;
         if self.accepted.contains(name) {
             return None;

@@ -3,8 +3,9 @@
 use xenon_dialect::lexer::Syntax;
 use xenon_mysql::literal::identifier;
 
-use super::canonical::{ANY, canonical, lower_case, replace};
+use super::canonical::{ANY, ANY_STRING, canonical, lower_case, remove, replace};
 use super::outline::{Outline, Part};
+use crate::logical::definition::find;
 use crate::logical::load::PLACEHOLDER_TABLE;
 use crate::logical::objects::{Objects, Program, without_retired_modes};
 
@@ -20,7 +21,7 @@ pub(super) fn outlines(objects: &Objects) -> Vec<Outline> {
     schemas.chain(objects.programs.iter().map(outline)).collect()
 }
 
-fn outline(program: &Program) -> Outline {
+pub(super) fn outline(program: &Program) -> Outline {
     let (schema, name) = &program.names;
     Outline {
         label: format!("the {} {}.{}", program.kind.to_lowercase(), identifier(schema), identifier(name)),
@@ -37,8 +38,10 @@ fn parts(program: &Program) -> Option<Vec<Part>> {
     };
     let mut words = canonical(&program.definition, &program.names.0, syntax);
     if program.kind == "VIEW" {
-        return view_parts(words);
+        return (!is_placeholder(program)).then(|| view_parts(words));
     }
+    // The server itself garbles a comment under some modes and character sets, also when it replicates one.
+    remove(&mut words, &["comment", ANY_STRING]);
     if program.kind == "EVENT" {
         // M3: no event is enabled on a node before the cutover.
         for state in
@@ -55,14 +58,15 @@ fn parts(program: &Program) -> Option<Vec<Part>> {
     ])
 }
 
-fn view_parts(mut words: Vec<String>) -> Option<Vec<Part>> {
-    // A placeholder stands for a view that is invalid on the source.
-    if words.iter().any(|word| word == PLACEHOLDER_TABLE) {
-        return None;
-    }
+/// Returns whether this view stands for one that was invalid on the source at the time of the copy.
+pub(super) fn is_placeholder(program: &Program) -> bool {
+    program.kind == "VIEW" && find(&program.definition, PLACEHOLDER_TABLE.as_bytes()).is_some()
+}
+
+fn view_parts(mut words: Vec<String>) -> Vec<Part> {
     let query = words.split_off(words.iter().position(|word| word == "view").unwrap_or(0));
-    Some(vec![
+    vec![
         Part::new("the definer, the security or the algorithm", words),
         Part::new("the query", query).series_specific_if(true),
-    ])
+    ]
 }

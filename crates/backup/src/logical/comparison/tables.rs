@@ -2,7 +2,7 @@
 
 use xenon_dialect::lexer::Syntax;
 
-use super::canonical::{ANY, canonical, has_hex_literal, lower_case, remove, replace, starts_with, words};
+use super::canonical::{ANY, canonical, lower_case, remove, starts_with, words};
 use super::outline::{Outline, Part};
 use crate::logical::definition::{ColumnInfo, Definition, find};
 
@@ -46,7 +46,7 @@ fn column_parts(column: &ColumnInfo, schema: &str, definition: &Definition) -> [
     let attributes = line.strip_prefix(full_type.as_bytes()).unwrap_or(line);
     let attribute_words = canonical(attributes, schema, Syntax::default());
     let has_expression = find(attributes, b" (").is_some();
-    let is_series_specific = has_expression || has_hex_literal(&attribute_words);
+    let is_series_specific = has_expression || find(attributes, b" DEFAULT 0x").is_some();
     let of_attributes = Part::new(format!("the column {name}"), attribute_words)
         .shown_as(&String::from_utf8_lossy(line))
         .series_specific_if(is_series_specific);
@@ -82,14 +82,19 @@ fn option_parts(line: &[u8]) -> [Part; 2] {
     ]
 }
 
-fn partition_parts(clause: &[u8], schema: &str) -> [Part; 2] {
+fn partition_parts(clause: &[u8], schema: &str) -> Vec<Part> {
     let mut clause = canonical(clause, schema, Syntax::default());
     remove(&mut clause, &[ANY, "directory", "=", ANY]);
-    let mut names = clause.clone();
-    replace(&mut names, &["partitions"], &["partition"]);
-    let names = names.windows(2).filter(|pair| starts_with(pair, &["partition"])).flatten().cloned();
-    [
-        Part::new("the list of partitions", names.collect()),
-        Part::new("the partitioning", clause).series_specific_if(true),
-    ]
+    let mut parts = Vec::new();
+    for pair in clause.windows(2) {
+        match [pair[0].as_str(), pair[1].as_str()] {
+            ["partitions", count] => parts.push(Part::new(format!("{count} partitions"), Vec::new())),
+            ["partition", name] if name != "by" => {
+                parts.push(Part::new(format!("the partition {name}"), Vec::new()))
+            }
+            _ => {}
+        }
+    }
+    parts.push(Part::new("the partitioning", clause).series_specific_if(true));
+    parts
 }

@@ -41,6 +41,9 @@ fn state_of(answer: &Answer) -> String {
         _ if import.is_stopped => "stopped".to_owned(),
         (ImportPhase::Copying, _) => copying(import),
         (ImportPhase::Following, Some(lag_s)) => format!("following, {lag_s} s behind"),
+        (ImportPhase::Following, None) if import.verification.is_some() && import.problem.is_none() => {
+            "compared, and resuming replication".to_owned()
+        }
         (ImportPhase::Following, None) => "copied, and not replicating yet".to_owned(),
         (ImportPhase::CutOver, _) if leads && import.is_source_current => {
             "leads, and the source has its commits".to_owned()
