@@ -41,7 +41,7 @@ async fn expect_merged_histories(story: &Story, wrote: &[usize]) -> Result<()> {
     for node in 0..3 {
         for event in story.events(node).await? {
             let parted = event.text.starts_with("INVALID") || event.text.contains("is to be rebuilt");
-            ensure!(!parted, "node{}: {}", node + 1, event.text);
+            ensure!(!parted, "node{}: {}\n{}", node + 1, event.text, story.cluster.diagnostics().await);
         }
     }
     Ok(())

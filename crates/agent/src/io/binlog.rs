@@ -20,8 +20,9 @@ pub(super) const POSITION_LIMITS: DiskLimits =
     DiskLimits { bytes_max: 8 << 30, deadline: Duration::from_secs(10) };
 /// Limits for reading the tail that only a crashed primary has.
 const TAIL_LIMITS: DiskLimits = DiskLimits { bytes_max: 16 << 30, deadline: Duration::from_secs(60) };
-/// Limits for reading recent transactions while a vote waits for the result.
-const RECENT_LIMITS: DiskLimits = DiskLimits { bytes_max: 256 << 20, deadline: Duration::from_millis(400) };
+/// Limits for reading recent transactions while a vote waits for the result. The size bounds the usual wait. The deadline
+/// outlasts a short stall of the host, because unread transactions make the node INVALID until a full scan has read them.
+const RECENT_LIMITS: DiskLimits = DiskLimits { bytes_max: 256 << 20, deadline: Duration::from_secs(2) };
 /// Limits for searching the whole log.
 const FULL_SCAN_LIMITS: DiskLimits = DiskLimits { bytes_max: 8 << 30, deadline: Duration::from_secs(30) };
 /// An exiting mysqld holds its data directory until the kernel has freed its memory, which takes 80 ms per GB.

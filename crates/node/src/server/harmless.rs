@@ -85,7 +85,7 @@ impl HarmlessTransactions {
         if self.found.intervals().count() > INTERVALS_MAX { GtidSet::new() } else { self.found.clone() }
     }
 
-    /// Returns whether observations must wait for a scan of recent transactions, which takes at most half a second.
+    /// Returns whether observations must wait for a scan of recent transactions.
     pub(super) fn is_scanning_recent(&self) -> bool {
         self.recent_scans > 0
     }

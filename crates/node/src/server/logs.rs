@@ -9,11 +9,14 @@ use xenon_plan::LogPaths;
 
 /// The refresh interval. `gtid_purged` changes when binlogs are purged.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+/// A query that has failed sends no answer.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The log paths that the server last reported.
 pub(crate) struct Logs {
     paths: Option<LogPaths>,
     asked_at: Option<Instant>,
+    is_answered: bool,
 }
 
 impl Logs {
@@ -24,23 +27,33 @@ impl Logs {
 
     /// Loads the saved paths. A corrupt or incompatible file is ignored, which leaves a dead server's position unknown.
     pub(super) fn new(saved: Option<Vec<u8>>) -> Logs {
-        Logs { paths: saved.and_then(|text| serde_json::from_slice(&text).ok()), asked_at: None }
+        let paths = saved.and_then(|text| serde_json::from_slice(&text).ok());
+        Logs { paths, asked_at: None, is_answered: false }
     }
 
     /// Makes the next observation refresh the paths, because they may have changed.
     pub(super) fn expire(&mut self) {
         self.asked_at = None;
     }
+
+    /// Returns whether a query is due, and then counts it as sent.
+    fn begin_query(&mut self, now: Instant) -> bool {
+        let interval = if self.is_answered { REFRESH_INTERVAL } else { RETRY_INTERVAL };
+        if self.asked_at.is_some_and(|at| now - at < interval) {
+            return false;
+        }
+        self.asked_at = Some(now);
+        self.is_answered = false;
+        true
+    }
 }
 
 impl Server {
     /// Queries the paths if a refresh is due. Called after a successful observation.
     pub(crate) fn ask_for_logs(&mut self, cx: &ServerContext, out: &mut Out) {
-        if self.logs.asked_at.is_some_and(|at| cx.now - at < REFRESH_INTERVAL) {
-            return;
+        if self.logs.begin_query(cx.now) {
+            out.act(Action::Query(Query::Logs));
         }
-        self.logs.asked_at = Some(cx.now);
-        out.act(Action::Query(Query::Logs));
     }
 
     /// W4: forgets the paths and the position when the data directory is replaced. If the file survives an agent crash, its outdated
@@ -62,6 +75,7 @@ impl Server {
     }
 
     pub(crate) fn on_logs(&mut self, out: &mut Out, paths: LogPaths) {
+        self.logs.is_answered = true;
         if self.logs.paths.as_ref() == Some(&paths) {
             return;
         }
@@ -78,5 +92,22 @@ impl Server {
         if let Some(paths) = self.logs.paths() {
             self.on_logs(out, LogPaths { server_uuid: Some(server_uuid), ..paths.clone() });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unanswered_query_is_repeated_soon() {
+        let began = Instant::now();
+        let mut logs = Logs::new(None);
+        assert!(logs.begin_query(began));
+        assert!(!logs.begin_query(began + RETRY_INTERVAL / 2));
+        assert!(logs.begin_query(began + RETRY_INTERVAL));
+        logs.is_answered = true;
+        assert!(!logs.begin_query(began + REFRESH_INTERVAL));
+        assert!(logs.begin_query(began + RETRY_INTERVAL + REFRESH_INTERVAL));
     }
 }
