@@ -312,6 +312,32 @@ async fn nightly_server_clone_reports_progress_and_obeys_limits() {
     );
 }
 
+/// The pages that change during the first stage take seconds to send in the second, for which an index build waits.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_server_a_clone_gives_way_to_an_index_build() {
+    let (donor, server) = tokio::join!(with_rows(197, ""), Server::start(198));
+    donor.sql("CREATE TABLE d.small (a INT PRIMARY KEY, b INT) SELECT 1 AS a, 1 AS b").await;
+    let work = work_dir(&server);
+    let mut clone = request(CloneFrom::Donor(donor_of(&donor)), &work.path().join("data"));
+    clone.limits.data_mib_per_s = 20;
+    let progress = progress();
+    let must_give_way = schema_change_waits(&donor.mysql_client, progress.subscribe());
+    let mut seen = progress.subscribe();
+    let builds = async {
+        seen.wait_for(|now| now.copied_bytes > 0).await.unwrap();
+        donor.sql("SET sql_log_bin = 0; UPDATE d.t SET b = REVERSE(b); UPDATE d.t SET b = REVERSE(b)").await;
+        loop {
+            donor.sql("ALTER TABLE d.small ADD KEY k (b); ALTER TABLE d.small DROP KEY k").await;
+        }
+    };
+    tokio::select! {
+        cloned = clone_data(&server.mysql_client, &clone, &progress, must_give_way) => {
+            assert!(matches!(cloned, Err(CopyError::Cancelled { .. })), "{cloned:?}");
+        }
+        () = builds => {}
+    }
+}
+
 /// At 1 MiB a second, a rename waits for more than a second for the block that is being sent.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_server_a_slow_clone_gives_way_to_a_schema_change() {
@@ -425,33 +451,43 @@ async fn explains_invalid_clone_requests() {
     slow.limits.data_mib_per_s = 10;
     let cloned = clone_data(&donor.mysql_client, &slow, &progress(), pending()).await.unwrap();
     println!("with a limit of 10 MiB/s: {cloned:?}");
-    Box::pin(uses_another_method_after_a_full_disk(&donor, work.path())).await;
 }
 
-/// A file in the place of the archivers' directory fails them as a full disk does.
-async fn uses_another_method_after_a_full_disk(server: &Server, work: &Path) {
-    server.sql("DROP TABLE d.m, d.c").await;
-    let tools = BackupToolPaths { bindir: PathBuf::new(), mysqld: server.options.mysqld.clone() };
-    let method = async || backup_method(&server.mysql_client, &tools).await.unwrap();
-    assert_eq!(method().await, CopyMethod::Clone);
-    let archive = server.data_dir().join("#ib_archive");
-    std::fs::remove_dir_all(&archive).unwrap();
-    std::fs::write(&archive, "").unwrap();
-    let failing = request(CloneFrom::Local, &work.join("failing"));
-    let writes = async {
-        loop {
-            server.sql("INSERT INTO d.t (b) VALUES ('x')").await;
+/// The failure also crashes MySQL 9.7.4 in about one run of five, which ends the state under test.
+#[tokio::test(flavor = "multi_thread")]
+async fn uses_another_method_after_a_full_disk() {
+    for _ in 0..10 {
+        let server = Server::start(193).await;
+        let (method, next) = Box::pin(fail_the_archivers(&server)).await;
+        if server.mysqld.gone(SECOND).await.is_ok() || server.mysql_client.probe(LONG).await.is_err() {
+            println!("{}", server.mysqld.exit_record().await);
+            continue;
         }
-    };
-    let progress = progress();
-    tokio::select! {
-        cloned = clone_data(&server.mysql_client, &failing, &progress, pending()) => assert!(cloned.is_err()),
-        () = writes => {}
+        assert_eq!(method.unwrap(), CopyMethod::Logical);
+        assert!(matches!(next, CopyError::Aborted { .. }), "{next}");
+        return;
     }
+    panic!("mysqld has crashed every time");
+}
+
+/// A file in the place of their directory fails them as a full disk does. Returns the method of the next backup, and the
+/// error of the next CLONE.
+async fn fail_the_archivers(server: &Server) -> (Result<CopyMethod, String>, CopyError) {
+    let client = &server.mysql_client;
+    let work = work_dir(server);
+    client.control(LONG).await.unwrap().load_clone_plugin(LONG).await.unwrap();
+    let tools = BackupToolPaths { bindir: PathBuf::new(), mysqld: server.options.mysqld.clone() };
+    let method = async || backup_method(client, &tools).await.map_err(|error| error.to_string());
+    let failing_clone = async |name: &str| {
+        let clone = request(CloneFrom::Local, &work.path().join(name));
+        clone_data(client, &clone, &progress(), pending()).await.unwrap_err()
+    };
+    assert_eq!(method().await, Ok(CopyMethod::Clone));
+    let archive = server.data_dir().join("#ib_archive");
+    std::fs::write(&archive, "").unwrap();
+    failing_clone("first").await;
     std::fs::remove_file(&archive).unwrap();
-    std::fs::create_dir(&archive).unwrap();
-    eventually("CLONE is ruled out", || async { method().await == CopyMethod::Logical }).await;
-    let next = request(CloneFrom::Local, &work.join("next"));
-    let error = clone_data(&server.mysql_client, &next, &progress, pending()).await.unwrap_err();
-    assert!(matches!(error, CopyError::Aborted { .. }), "{error}");
+    std::fs::create_dir_all(&archive).unwrap();
+    eventually("CLONE is ruled out", || async { method().await != Ok(CopyMethod::Clone) }).await;
+    (method().await, failing_clone("next").await)
 }

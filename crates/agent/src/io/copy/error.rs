@@ -23,7 +23,7 @@ pub(crate) enum JobError {
     NoDonor(SqlError),
     #[error("its data could not be measured within {0} s")]
     NotMeasured(u64),
-    #[error("a schema change on the source waited for the slow transfer, so CLONE was aborted to release it")]
+    #[error("a schema change on the source waited for the transfer, so CLONE was aborted to release it")]
     GaveWay,
     #[error("the recipient has disconnected")]
     RecipientLeft,
