@@ -42,6 +42,7 @@ pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
     for flavor in [Flavor::MySql, Flavor::MariaDb] {
         let measured = of_family(flavor, arguments);
         let figures = page.keep(&format!("{flavor}: import"), measured).unwrap_or([f64::NAN; ROWS.len()]);
+        eprintln!("{flavor}: {figures:.2?}");
         let [dumper_s, _, one_mb, ..] = figures;
         let targets = [f64::NAN, dumper_s, f64::NAN, 1.1 * one_mb, 2.0, 150.0, 2.0];
         let units = ["s", "s", "MB", "MB", "s", "MB", "s"];
@@ -56,8 +57,8 @@ pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
         "The source has {} MB of rows in {TABLES} tables with one secondary index each, and serves the transfer workload without XA. It has\n\
          no clone plugin, and every server has a buffer pool of 512 MiB. The copies into one node have no delay on their link, and both\n\
          tools use four threads. The other rows are of an import into three nodes over a link of 20 ms, with {EMPTY_TABLES} more tables and\n\
-         one read of 60 s after another. They cover the check, the copy and `import verify`, and the bytes include the binary logs.\n\
-         Each figure is one run.",
+         one read of 60 s after another. They cover the check, the copy and `import verify`, and the bytes include those tables and\n\
+         the binary logs. Each figure is one run.",
         arguments.import_mb
     );
     page.section("A large import", &method);

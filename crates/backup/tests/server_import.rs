@@ -251,6 +251,8 @@ async fn gives_way_only_to_clients_that_wait_for_it(pair: &Pair) {
     let (progress, mut seen) = watch::channel(ImportProgress::default());
     let application = async {
         seen.wait_for(|it| it.done > 1 << 18).await.unwrap();
+        let is_lenient: bool = one(&pair.node, "SELECT @@log_bin_trust_function_creators").await;
+        assert!(!is_lenient, "an interruption would leave the node's setting changed");
         // The small table has been released, so this wait is not the copy's fault.
         let mut holder = source.client().await;
         holder.query_drop("SET lock_wait_timeout = 2; LOCK TABLES d.digits WRITE").await.unwrap();
@@ -272,6 +274,17 @@ async fn gives_way_only_to_clients_that_wait_for_it(pair: &Pair) {
     let error = copied.unwrap_err();
     assert!(!error.is_permanent() && error.to_string().contains("waited for `d`.`large`"), "{error}");
     source.sql("DROP TABLE d.large").await;
+}
+
+/// Each table has its own columns, so a definition that is read ahead for the wrong table fails the copy.
+async fn copies_many_small_tables(pair: &Pair) {
+    let create = |n| format!("CREATE TABLE many.t{n} (c{n} INT PRIMARY KEY) SELECT {n} AS c{n}");
+    let tables: Vec<_> = (0..120).map(create).collect();
+    pair.source.sql(&format!("CREATE DATABASE many; {}", tables.join(";"))).await;
+    pair.import(0, watch::Sender::default()).await.unwrap();
+    assert_eq!(one::<u32>(&pair.node, "SELECT c119 FROM many.t119").await, 119);
+    pair.assert_equal_at_a_new_snapshot().await;
+    pair.source.sql("DROP DATABASE many").await;
 }
 
 async fn releases_a_small_locked_table_before_a_large_one(pair: &Pair) {
@@ -411,7 +424,7 @@ async fn nightly_a_parallel_load_fills_its_pages() {
     let original: u64 = one(&pair.source, size).await;
     let copied: u64 = one(&pair.node, size).await;
     println!("{original} bytes have become {copied}");
-    assert!(copied < original * 5 / 4);
+    assert!(copied < original * 11 / 10);
 }
 
 async fn all_cases(pair: Pair) {
@@ -419,6 +432,7 @@ async fn all_cases(pair: Pair) {
     Box::pin(is_exact_under_writes_and_a_long_read(&pair, 8)).await;
     Box::pin(notices_an_exchange_of_tables(&pair)).await;
     Box::pin(gives_way_only_to_clients_that_wait_for_it(&pair)).await;
+    Box::pin(copies_many_small_tables(&pair)).await;
     Box::pin(releases_a_small_locked_table_before_a_large_one(&pair)).await;
     Box::pin(a_rehearsal_lists_every_failure(&pair)).await;
     Box::pin(is_exact_on_a_busy_replica(&pair)).await;

@@ -32,6 +32,8 @@ const BUILT_IN_TABLES: &str = "audit_log_* backup_* column_* columns_priv compon
 /// The schemas that every server has for itself.
 const SYSTEM_SCHEMAS: [&str; 5] = ["mysql", "sys", "information_schema", "performance_schema", "ndbinfo"];
 
+const LARGE_BYTES: u64 = 1 << 20;
+
 /// The extent of a copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
@@ -85,6 +87,13 @@ pub(super) struct Table {
     pub(super) rows: u64,
     is_sequence: bool,
     is_in_memory: bool,
+}
+
+impl Table {
+    /// Returns whether the statistics promise that the table is read in a moment.
+    pub(super) fn is_small(&self) -> bool {
+        self.bytes < LARGE_BYTES
+    }
 }
 
 /// Lists the tables of a copy. Small ones come before large ones, so that most tables are released early.

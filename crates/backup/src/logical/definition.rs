@@ -58,15 +58,28 @@ pub(super) struct Definition {
 
 impl Definition {
     pub(super) async fn read(connection: &mut Connection, table: &str) -> Result<Self, SqlError> {
-        let [created, columns] = connection
-            .several([&format!("SHOW CREATE TABLE {table}"), &format!("SHOW FULL COLUMNS FROM {table}")])
-            .await?;
+        let mut all = Self::read_all(connection, &[table]).await?;
+        all.pop().ok_or_else(|| SqlError::decode(&connection.what, "a result is missing"))
+    }
+
+    /// Reads several definitions in few round trips.
+    pub(super) async fn read_all(
+        connection: &mut Connection,
+        tables: &[&str],
+    ) -> Result<Vec<Self>, SqlError> {
+        let show = |table| [format!("SHOW CREATE TABLE {table}"), format!("SHOW FULL COLUMNS FROM {table}")];
+        let statements: Vec<_> = tables.iter().flat_map(show).collect();
+        let results = connection.all(&statements).await?;
+        Ok(results.as_chunks().0.iter().map(|[created, columns]| Self::of(created, columns)).collect())
+    }
+
+    fn of(created: &[Row], columns: &[Row]) -> Self {
         let column = |row| {
             let [name, full_type, collation, _, _, default, extra] = strings(row);
             let data_type = full_type.split(['(', ' ']).next().unwrap_or_default().to_owned();
             ColumnInfo { name: identifier(&name), data_type, full_type, collation, default, extra }
         };
-        Ok(Self { sql: Self::statement(&created), columns: columns.iter().map(column).collect() })
+        Self { sql: Self::statement(created), columns: columns.iter().map(column).collect() }
     }
 
     /// Returns the statement in the result of `SHOW CREATE TABLE`.

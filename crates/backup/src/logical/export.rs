@@ -77,14 +77,14 @@ pub(super) async fn send_snapshot(
     output.forecast = Forecast::new(tables.estimated_bytes());
     output.expect(tables.estimated_bytes());
     output.send(objects.before_tables).await?;
-    let send = async |connection: &mut Connection, table: &Table| {
+    let send = async |connection: &mut Connection, table: &Table, definition: Definition| {
         // Writers wait for the locked tables, so those are not throttled.
         if table.access != Access::Locked {
             output.throttle(throttle_mib_s);
         }
         let expected = output.forecast.begin(table, output.written);
         output.expect(expected);
-        export_table(connection, table, output).await
+        export_table(connection, table, &definition, output).await
     };
     tables.read(send).await?;
     output.send(objects.after_tables).await
@@ -103,12 +103,12 @@ pub(super) fn creation(table: &Table, sql: Vec<u8>) -> [Frame; 3] {
 async fn export_table(
     connection: &mut Connection,
     table: &Table,
+    definition: &Definition,
     output: &mut Output,
 ) -> Result<(), CopyError> {
     connection.what = format!("reading {} for a logical copy", table.name);
-    let definition = Definition::read(connection, &table.name).await?;
     output.send(creation(table, definition.sql.clone())).await?;
-    Box::pin(export_content(connection, table, &definition, &table.name, output)).await.map(drop)
+    Box::pin(export_content(connection, table, definition, &table.name, output)).await.map(drop)
 }
 
 impl Sink for Output {
@@ -204,6 +204,8 @@ impl Output {
         if self.due > Instant::now() {
             sleep_until(self.due).await;
         }
+        // An import's loading sessions share this thread, and wait for their next statements.
+        tokio::task::yield_now().await;
         let idle = StreamLimits::default().idle;
         match timeout(idle, self.sender.send(std::mem::take(&mut self.buffer))).await {
             Ok(sent) => sent.map_err(|_| cancelled()),

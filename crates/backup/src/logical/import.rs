@@ -13,14 +13,15 @@ use xenon_mysql::literal::{identifier, quoted};
 use xenon_plan::SqlError;
 use xenon_plan::import::ImportProgress;
 
-use super::WHAT;
 use super::accounts::{self, AccountName};
 use super::catalog::Scope;
 use super::connection::{Connection, Server, strings};
 use super::export::{Output, send_snapshot};
+use super::frame::{Frame, Kind};
 use super::load::Loader;
 use super::snapshot::DonorSnapshot;
 use super::worker::Worker;
+use super::{WHAT, read_back};
 use crate::CopyError;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -83,38 +84,44 @@ async fn copy(
 ) -> Result<(GtidSet, Vec<String>), CopyError> {
     let mut connection = unlogged(&target).await?;
     clear(&mut connection, &options.kept_accounts).await?;
-    let restore = prepare_target(&source, &mut connection).await?;
-    let copied = Box::pin(transfer(&source, &target, &mut connection, &options)).await;
-    target.connect().await?.all(&restore).await?;
+    let leniency = prepare_target(&source, &mut connection).await?;
+    let copied = Box::pin(transfer(&source, &target, &mut connection, &leniency, &options)).await;
+    target.connect().await?.run(&leniency.end).await?;
     copied
 }
 
-/// Makes the target accept what the source has accepted. Returns the statements that restore its global settings.
-pub(super) async fn prepare_target(
-    source: &Server,
-    target: &mut Connection,
-) -> Result<Vec<String>, SqlError> {
+/// The statements that change the target's global settings for accounts and stored programs, and that restore them. They
+/// are not in force while rows are copied, so that an interrupted copy does not leave them behind.
+pub(super) struct Leniency {
+    pub(super) begin: String,
+    end: String,
+}
+
+/// Makes the session accept what the source has accepted.
+pub(super) async fn prepare_target(source: &Server, target: &mut Connection) -> Result<Leniency, SqlError> {
     // An older server omits a collation that is its own default.
     if !source.dialect.has_0900_collations() && target.dialect.has_0900_collations() {
         target.run("SET default_collation_for_utf8mb4 = utf8mb4_general_ci").await?;
     }
     target.run("SET @xenon = 0 /*M!110202 , character_set_collations = '' */").await?;
-    let mut restore = Vec::new();
+    let mut begin = Vec::new();
+    let mut end = Vec::new();
     // Functions need not be declared deterministic, and passwords arrive as hashes, which no plugin can validate.
     for (name, wanted) in [("log_bin_trust_function_creators", "ON"), ("strict_password_validation", "OFF")] {
         if let Some(row) = target.rows(format!("SHOW GLOBAL VARIABLES LIKE '{name}'")).await?.first() {
             let [_, value] = strings(row);
-            restore.push(format!("SET GLOBAL {name} = {value}"));
-            target.run(format!("SET GLOBAL {name} = {wanted}")).await?;
+            begin.push(format!("SET GLOBAL {name} = {wanted}"));
+            end.push(format!("SET GLOBAL {name} = {value}"));
         }
     }
-    Ok(restore)
+    Ok(Leniency { begin: begin.join(";"), end: end.join(";") })
 }
 
 async fn transfer(
     source: &Server,
     target: &Server,
     connection: &mut Connection,
+    leniency: &Leniency,
     options: &ImportCopy,
 ) -> Result<(GtidSet, Vec<String>), CopyError> {
     let mut snapshot = DonorSnapshot::open(source, Scope::Application).await?;
@@ -122,6 +129,9 @@ async fn transfer(
     let mut notes = std::mem::take(&mut snapshot.objects.notes);
     let mut accounts = std::mem::take(&mut snapshot.objects.accounts);
     accounts.retain(|account| !account.is_in(&options.kept_accounts));
+    let begin =
+        [Frame::new(Kind::Name, "the stored programs"), Frame::new(Kind::Sql, leniency.begin.as_str())];
+    snapshot.objects.after_tables.splice(..0, begin);
     options.position.send_replace(Some(position.clone()));
     let (mut output, chunks) = Output::open(options.progress.clone());
     let export = async {
@@ -129,8 +139,12 @@ async fn transfer(
         output.finish().await
     };
     let load = async {
+        connection.run(&leniency.begin).await?;
         let mut loader = Loader::start(target, connection, &accounts, None).await?;
-        loader.load(chunks, &options.progress).await?;
+        loader.connection.run(&leniency.end).await?;
+        let checks = loader.load(chunks, &options.progress).await?;
+        loader.connection.run(&leniency.end).await?;
+        read_back::verify(target, checks, &options.progress).await?;
         Ok(loader)
     };
     let ((), loader) = tokio::try_join!(Box::pin(export), Box::pin(load))?;

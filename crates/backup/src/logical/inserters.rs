@@ -10,6 +10,8 @@ use super::load::NO_CHECKS;
 const SESSIONS: usize = 4;
 /// Larger statements run alone, so that the memory for a huge row is needed only once.
 const STATEMENT_BYTES_MAX: usize = 1 << 20;
+/// A session inserts this much of consecutive rows in one transaction. The sessions then rarely meet on a page.
+const BATCH_BYTES: usize = 2 << 20;
 
 pub(super) struct Inserters {
     server: Server,
@@ -17,30 +19,61 @@ pub(super) struct Inserters {
     running: JoinSet<Result<Connection, SqlError>>,
     /// The rows of the current table may arrive in any order.
     is_unordered: bool,
+    /// The statements that no session has taken yet.
+    batch: Vec<Vec<u8>>,
+    /// The context of their errors.
+    what: String,
 }
 
 impl Inserters {
     pub(super) fn new(server: &Server) -> Self {
-        Self { server: server.clone(), idle: Vec::new(), running: JoinSet::new(), is_unordered: false }
+        Self {
+            server: server.clone(),
+            idle: Vec::new(),
+            running: JoinSet::new(),
+            is_unordered: false,
+            batch: Vec::new(),
+            what: String::new(),
+        }
     }
 
-    /// Starts a statement of the stream, or runs it in `main` after all earlier ones.
+    /// Queues a statement of the stream, or runs it in `main` after all earlier ones.
     pub(super) async fn run(&mut self, main: &mut Connection, sql: Vec<u8>) -> Result<(), SqlError> {
         if !sql.starts_with(b"INSERT INTO ") {
             // Any other statement may change the session, as `SET time_zone` does.
             self.is_unordered = takes_rows_in_any_order(&sql);
         } else if self.is_unordered && sql.len() <= STATEMENT_BYTES_MAX {
-            let mut connection = self.free_session().await?;
-            connection.what.clone_from(&main.what);
-            self.running.spawn(async move { connection.run(sql).await.map(|()| connection) });
+            self.what.clone_from(&main.what);
+            self.batch.push(sql);
+            if self.batch.iter().map(Vec::len).sum::<usize>() >= BATCH_BYTES {
+                self.start_batch().await?;
+            }
             return Ok(());
         }
         self.finish().await?;
         main.run(sql).await
     }
 
-    /// Waits for all started statements.
+    async fn start_batch(&mut self) -> Result<(), SqlError> {
+        let mut connection = self.free_session().await?;
+        connection.what.clone_from(&self.what);
+        let batch = std::mem::take(&mut self.batch);
+        self.running.spawn(async move {
+            connection.run("BEGIN").await?;
+            for sql in batch {
+                connection.run(sql).await?;
+            }
+            connection.run("COMMIT").await?;
+            Ok(connection)
+        });
+        Ok(())
+    }
+
+    /// Waits for all queued statements.
     pub(super) async fn finish(&mut self) -> Result<(), SqlError> {
+        if !self.batch.is_empty() {
+            self.start_batch().await?;
+        }
         self.wait_until_at_most(0).await
     }
 

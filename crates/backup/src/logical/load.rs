@@ -7,13 +7,13 @@ use tokio::sync::{mpsc, watch};
 use xenon_plan::SqlError;
 use xenon_plan::import::ImportProgress;
 
-use super::WHAT;
 use super::accounts::Account;
 use super::connection::{Connection, SESSION, Server};
 use super::frame::{Frame, Kind, malformed};
 use super::inserters::Inserters;
 use super::rows::TableCheck;
 use super::worker::Worker;
+use super::{WHAT, read_back};
 use crate::{CopyError, Scratch, ScratchOptions};
 
 const START_TIMEOUT: Duration = Duration::from_secs(300);
@@ -83,7 +83,9 @@ async fn load_into_scratch(
         connection.run("CREATE DATABASE IF NOT EXISTS performance_schema COLLATE utf8mb3_general_ci").await?;
     }
     let mut loader = Loader::start(&server, &mut connection, &[], None).await?;
-    loader.load(chunks, &watch::Sender::default()).await?;
+    let progress = watch::Sender::default();
+    let checks = loader.load(chunks, &progress).await?;
+    read_back::verify(&server, checks, &progress).await?;
     Ok(loader.notes)
 }
 
@@ -98,7 +100,7 @@ pub(super) struct Loader<'a> {
     inserters: Inserters,
     /// A rehearsal collects the server's refusals here, and continues.
     rejected: Option<&'a mut Vec<SqlError>>,
-    connection: &'a mut Connection,
+    pub(super) connection: &'a mut Connection,
     accounts: &'a [Account],
     name: String,
     settings: Vec<u8>,
@@ -139,12 +141,12 @@ impl<'a> Loader<'a> {
         Ok(loader)
     }
 
-    /// Runs a stream, and verifies its tables.
+    /// Runs a stream, and returns the checks that its tables must pass.
     pub(super) async fn load(
         &mut self,
         mut chunks: mpsc::Receiver<Vec<u8>>,
         progress: &watch::Sender<ImportProgress>,
-    ) -> Result<(), CopyError> {
+    ) -> Result<Vec<TableCheck>, CopyError> {
         let mut buffer = Vec::new();
         while let Some(chunk) = chunks.recv().await {
             progress.send_modify(|progress| progress.done += chunk.len() as u64);
@@ -153,21 +155,11 @@ impl<'a> Loader<'a> {
                 let is_last = frame.kind == Kind::End;
                 self.apply(frame).await?;
                 if is_last {
-                    return self.verify(progress).await;
+                    return Ok(std::mem::take(&mut self.checks));
                 }
             }
         }
         Err(CopyError::impossible(WHAT, "the stream is truncated; copy again"))
-    }
-
-    async fn verify(&mut self, progress: &watch::Sender<ImportProgress>) -> Result<(), CopyError> {
-        let all_rows: u64 = self.checks.iter().map(|check| check.checksum.rows()).sum();
-        let row_bytes = progress.borrow().done / all_rows.max(1);
-        let on_rows = |rows: u64| progress.send_modify(|progress| progress.checked += rows * row_bytes);
-        for check in &self.checks {
-            check.verify(self.connection, on_rows).await?;
-        }
-        Ok(())
     }
 
     pub(super) async fn apply(&mut self, frame: Frame) -> Result<(), CopyError> {

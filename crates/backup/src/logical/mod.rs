@@ -20,6 +20,7 @@ mod json;
 pub(crate) mod load;
 pub(crate) mod node_accounts;
 mod objects;
+mod read_back;
 pub(crate) mod rehearsal;
 mod rows;
 mod script;

@@ -107,7 +107,9 @@ pub async fn rehearse_definitions(
         let scratch =
             Scratch::start_disposable(&options, &work.path().join("data"), &plugins, TIMEOUT).await?;
         let to = Server::of(scratch.mysql_client()).await?;
-        Worker::spawn(move || load(from, to, has_zones, limit))?.join().await
+        let found = Worker::spawn(move || load(from, to, has_zones, limit))?.join().await;
+        scratch.kill().await?;
+        found
     };
     let result = Box::pin(rehearse).await;
     Scratch::kill_stale(work.path()).await?;
@@ -182,7 +184,8 @@ async fn try_everything(
     frames.push(Frame::new(Kind::End, ""));
 
     let mut connection = unlogged(target).await?;
-    prepare_target(source, &mut connection).await?;
+    let leniency = prepare_target(source, &mut connection).await?;
+    connection.run(leniency.begin).await?;
     let own = accounts::names(&mut connection).await?.into_iter().collect();
     accounts.retain(|account| !account.is_in(&own));
     let mut loader = Loader::start(target, &mut connection, &accounts, Some(rejected)).await?;

@@ -242,12 +242,13 @@ fn extend_crc(crc: u32, value: Option<&[u8]>) -> u32 {
 
 pub(super) fn append_literal(opening: &[u8], value: &[u8], sql: &mut Vec<u8>) {
     sql.extend_from_slice(opening);
-    for &byte in value {
-        if matches!(byte, b'\'' | b'\\') {
-            sql.push(b'\\');
-        }
-        sql.push(byte);
+    let mut copied = 0;
+    for at in memchr::memchr2_iter(b'\'', b'\\', value) {
+        sql.extend_from_slice(&value[copied..at]);
+        sql.push(b'\\');
+        copied = at;
     }
+    sql.extend_from_slice(&value[copied..]);
     sql.push(b'\'');
 }
 

@@ -66,10 +66,10 @@ impl Checksums {
         let DonorSnapshot { position, objects, tables: held } =
             DonorSnapshot::open(&server, Scope::Application).await?;
         let mut tables = Vec::new();
-        let add = async |connection: &mut Connection, table: &Table| {
+        let add = async |connection: &mut Connection, table: &Table, definition: Definition| {
             // A provider need not log all writes to its own tables.
             if !table.is_system {
-                tables.push(read_table(connection, table).await?);
+                tables.push(read_table(connection, table, &definition).await?);
             }
             Ok(())
         };
@@ -177,17 +177,20 @@ impl Checksums {
     }
 }
 
-async fn read_table(connection: &mut Connection, table: &Table) -> Result<SourceTable, CopyError> {
+async fn read_table(
+    connection: &mut Connection,
+    table: &Table,
+    definition: &Definition,
+) -> Result<SourceTable, CopyError> {
     connection.what = format!("reading {} for a comparison", table.name);
-    let definition = Definition::read(connection, &table.name).await?;
     let rows =
         if table.access == Access::NoRows { format!("{} LIMIT 0", table.name) } else { table.name.clone() };
-    let format = RowFormat::of(&rows, &definition, connection.dialect);
+    let format = RowFormat::of(&rows, definition, connection.dialect);
     let checksum = format.checksum(connection).await?;
     Ok(SourceTable {
         name: table.name.clone(),
         names: table.names.clone(),
-        outline: tables::outline(&table.name, &table.names, &definition),
+        outline: tables::outline(&table.name, &table.names, definition),
         check: TableCheck { format, checksum },
     })
 }

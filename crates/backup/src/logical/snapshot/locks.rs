@@ -13,7 +13,6 @@ use super::{Obstacle, Reader};
 use crate::logical::catalog::Table;
 use crate::logical::connection::{Connection, Server};
 
-const LARGE_BYTES: u64 = 1 << 20;
 const OWN_SESSIONS_MAX: usize = 7;
 const APPLIER_WAIT: Duration = Duration::from_millis(50);
 const APPLIER_INTERVAL: Duration = Duration::from_millis(1);
@@ -22,7 +21,7 @@ const APPLIER_INTERVAL: Duration = Duration::from_millis(1);
 pub(in crate::logical) fn groups(mut tables: Vec<Table>) -> Vec<Vec<Table>> {
     let mut groups = Vec::new();
     while groups.len() < OWN_SESSIONS_MAX
-        && let Some(table) = tables.pop_if(|table| table.bytes >= LARGE_BYTES && !table.is_system)
+        && let Some(table) = tables.pop_if(|table| !table.is_small() && !table.is_system)
     {
         groups.push(vec![table]);
     }

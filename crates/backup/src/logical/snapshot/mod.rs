@@ -9,7 +9,8 @@ mod log;
 mod position;
 mod watch;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+use std::slice::Chunks;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -18,6 +19,7 @@ use xenon_plan::SqlError;
 
 use super::catalog::{Access, Scope, Table};
 use super::connection::{Connection, Server};
+use super::definition::Definition;
 use super::objects::Objects;
 use super::{WHAT, catalog};
 use crate::CopyError;
@@ -31,6 +33,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const TRY_UNLOCKED_FOR: Duration = Duration::from_secs(3);
 /// `ER_LOCK_WAIT_TIMEOUT`, `ER_LOCK_DEADLOCK`, and `ER_TABLE_DEF_CHANGED`.
 const CONFLICTS: [u16; 3] = [1205, 1213, 1412];
+/// The definitions of this many tables share a round trip.
+const DEFINITIONS_PER_BATCH: usize = 100;
+/// A release costs a round trip, so small tables share one in this interval. It is well below the time for giving way.
+const RELEASE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A session, and the tables that it protects from changes.
 struct Reader {
@@ -214,26 +220,61 @@ impl HeldTables {
     /// Locked tables come first.
     pub(super) async fn read(
         self,
-        mut visit: impl AsyncFnMut(&mut Connection, &Table) -> Result<(), CopyError>,
+        mut visit: impl AsyncFnMut(&mut Connection, &Table, Definition) -> Result<(), CopyError>,
     ) -> Result<(), CopyError> {
-        let Self { locked, mut transaction, can_release, mut watch } = self;
+        let Self { locked, transaction, can_release, mut watch } = self;
         let released = watch.released();
         let read = async {
             for Reader { mut connection, tables } in locked {
-                for table in &tables {
-                    visit(&mut connection, table).await?;
+                let mut definitions = Definitions::of(&tables);
+                while let Some((table, definition)) = definitions.next(&mut connection).await? {
+                    visit(&mut connection, table, definition).await?;
                 }
                 connection.run("UNLOCK TABLES").await?;
             }
-            for (index, table) in transaction.tables.iter().enumerate() {
-                visit(&mut transaction.connection, table).await?;
-                if can_release {
+            let Reader { mut connection, tables } = transaction;
+            let mut definitions = Definitions::of(&tables);
+            let mut released_at = Instant::now();
+            let mut index = 0;
+            while let Some((table, definition)) = definitions.next(&mut connection).await? {
+                visit(&mut connection, table, definition).await?;
+                let is_next_small = tables.get(index + 1).is_some_and(Table::is_small);
+                if can_release && (!is_next_small || released_at.elapsed() >= RELEASE_INTERVAL) {
                     released.send_replace(index + 1);
-                    transaction.connection.run(format!("ROLLBACK TO SAVEPOINT t{index}")).await?;
+                    connection.run(format!("ROLLBACK TO SAVEPOINT t{index}")).await?;
+                    released_at = Instant::now();
                 }
+                index += 1;
             }
             Ok(())
         };
         watch.over(Box::pin(read)).await
+    }
+}
+
+/// Iterates over held tables, and reads their definitions ahead.
+struct Definitions<'a> {
+    batches: Chunks<'a, Table>,
+    ready: VecDeque<(&'a Table, Definition)>,
+}
+
+impl<'a> Definitions<'a> {
+    fn of(tables: &'a [Table]) -> Self {
+        Self { batches: tables.chunks(DEFINITIONS_PER_BATCH), ready: VecDeque::new() }
+    }
+
+    async fn next(
+        &mut self,
+        connection: &mut Connection,
+    ) -> Result<Option<(&'a Table, Definition)>, SqlError> {
+        if self.ready.is_empty()
+            && let Some(batch) = self.batches.next()
+        {
+            "reading the definitions of tables".clone_into(&mut connection.what);
+            let names: Vec<_> = batch.iter().map(|table| table.name.as_str()).collect();
+            let definitions = Definition::read_all(connection, &names).await?;
+            self.ready.extend(batch.iter().zip(definitions));
+        }
+        Ok(self.ready.pop_front())
     }
 }
