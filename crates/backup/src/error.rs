@@ -94,6 +94,11 @@ impl CopyError {
         matches!(self, Self::Donor { .. } | Self::DonorBusy { .. } | Self::Aborted { .. })
     }
 
+    /// See [`StreamError::rules_out_tool`].
+    pub fn rules_out_tool(&self) -> bool {
+        matches!(self, Self::Stream(error) if error.rules_out_tool())
+    }
+
     /// Returns whether the same copy would fail again until somebody removes the cause.
     pub fn is_permanent(&self) -> bool {
         match self {

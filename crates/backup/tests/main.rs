@@ -5,6 +5,7 @@ mod server_import;
 mod server_lost_tables;
 mod server_mariabackup;
 mod server_streams;
+mod server_tool_guards;
 mod streams;
 #[path = "../../mysql/tests/support/mod.rs"]
 mod support;

@@ -23,7 +23,7 @@ use xenon_mysqld::MysqldOptions;
 
 /// Contains the characters that need quoting.
 const PASSWORD: &str = r#"p'a\s"s#w;ä b"#;
-const LONG: Duration = Duration::from_secs(30);
+pub(crate) const LONG: Duration = Duration::from_secs(30);
 
 fn program(base: &Path, name: &str) -> PathBuf {
     let places = [base.join("bin").join(name), base.join("sbin").join(name)];
@@ -31,7 +31,7 @@ fn program(base: &Path, name: &str) -> PathBuf {
 }
 
 /// A server in a directory of its own. Killed when dropped.
-struct MariaDb {
+pub(crate) struct MariaDb {
     base: PathBuf,
     dir: PathBuf,
     port: u16,
@@ -40,7 +40,7 @@ struct MariaDb {
 
 impl MariaDb {
     /// Writes only the option file.
-    fn at(base: &Path, dir: &Path, id: u32) -> Self {
+    pub(crate) fn at(base: &Path, dir: &Path, id: u32) -> Self {
         std::fs::create_dir_all(dir.join("meta")).unwrap();
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let text = format!(
@@ -56,17 +56,17 @@ impl MariaDb {
     }
 
     /// Initializes and starts a server.
-    fn new(base: &Path, dir: &Path, id: u32) -> Self {
+    pub(crate) fn new(base: &Path, dir: &Path, id: u32) -> Self {
         Self::at(base, dir, id).initialized()
     }
 
-    fn with_options(self, lines: &str) -> Self {
+    pub(crate) fn with_options(self, lines: &str) -> Self {
         let path = self.dir.join("my.cnf");
         std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + lines).unwrap();
         self
     }
 
-    fn initialized(self) -> Self {
+    pub(crate) fn initialized(self) -> Self {
         let mut server = self;
         std::fs::create_dir_all(server.data()).unwrap();
         let mut sql = b"CREATE DATABASE mysql;\nUSE mysql;\n".to_vec();
@@ -121,12 +121,12 @@ impl MariaDb {
         }
     }
 
-    fn sql(&self, sql: &str) -> String {
+    pub(crate) fn sql(&self, sql: &str) -> String {
         self.client("root", sql).unwrap_or_else(|error| panic!("{sql}: {error}"))
     }
 
     /// Returns a client that connects as the agent does.
-    fn mysql_client(&self) -> MysqlClient {
+    pub(crate) fn mysql_client(&self) -> MysqlClient {
         MysqlClient::new(MysqlClientOptions {
             host: "localhost".to_owned(),
             port: self.port,
@@ -148,19 +148,35 @@ impl MariaDb {
         }
     }
 
-    fn places(&self) -> BackupToolPaths {
+    pub(crate) fn places(&self) -> BackupToolPaths {
         BackupToolPaths { bindir: ".".into(), mysqld: self.options().mysqld }
     }
 
-    fn serve_request(&self) -> ServeRequest {
+    pub(crate) fn serve_request(&self) -> ServeRequest {
         ServeRequest {
             mysql_client: self.mysql_client(),
-            defaults_file: self.dir.join("my.cnf"),
+            mysqld: self.options(),
             data_dir: self.data(),
             parent: self.dir.join("meta"),
             parallel: 2,
             iops: 100_000,
             throttle_mib_s: 0,
+        }
+    }
+
+    pub(crate) fn backup_request(&self, to: &Path) -> BackupRequest {
+        BackupRequest {
+            mysqld: self.options(),
+            mysql_client: self.mysql_client(),
+            to: to.to_owned(),
+            throttle_mib_per_s: 0,
+            stream: StreamSettings { places: self.places(), parallel: 2, iops: 0, memory: "64M".to_owned() },
+            origin: BackupOrigin {
+                node: "a:1".to_owned(),
+                cluster: None,
+                tool: "xenon".to_owned(),
+                possible_loss: None,
+            },
         }
     }
 
@@ -292,8 +308,7 @@ async fn server_mariadb_says_why_its_tool_has_failed() {
     let failed = loop {
         match give.next().await {
             Ok(Some(_)) => {}
-            Ok(None) => break give.finish().await.map(drop),
-            Err(error) => break Err(error),
+            ended => break ended,
         }
     };
     let error = failed.expect_err("no rights").to_string();
@@ -317,19 +332,7 @@ async fn server_mariadb_is_backed_up_and_restored() {
          CREATE TABLE app.old (a INT) ENGINE = MyISAM; INSERT INTO app.old VALUES (7)",
     );
     let to = std::fs::canonicalize(dir.path()).unwrap().join("backup");
-    let request = BackupRequest {
-        mysqld: server.options(),
-        mysql_client: server.mysql_client(),
-        to: to.clone(),
-        throttle_mib_per_s: 0,
-        stream: StreamSettings { places: server.places(), parallel: 2, iops: 0, memory: "64M".to_owned() },
-        origin: BackupOrigin {
-            node: "a:1".to_owned(),
-            cluster: None,
-            tool: "xenon".to_owned(),
-            possible_loss: None,
-        },
-    };
+    let request = server.backup_request(&to);
     let (_hold, never) = watch::channel(false);
     let progress = watch::Sender::new(BackupProgress::default());
     let began = Instant::now();

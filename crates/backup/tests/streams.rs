@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use xenon_backup::{
-    BackupReceiver, BackupSender, BackupToolPaths, BackupTools, ServeRequest, StreamError, StreamLimits,
-    Tool, clean_up_sender, find_backup_tools, kill_tools_of, prepare_copy,
+    BackupReceiver, BackupToolPaths, BackupTools, ServeRequest, StreamError, StreamLimits, Tool, ToolOutput,
+    clean_up_sender, find_backup_tools, kill_tools_of, prepare_copy,
 };
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
+use xenon_mysqld::{MysqldOptions, find_mysqld};
 
 const PASSWORD: &str = r#"s3cr"et\word"#;
 const LIMITS: StreamLimits = StreamLimits {
@@ -59,25 +60,31 @@ impl TimeoutNow {
             password: PASSWORD.into(),
             connect_deadline: Duration::from_secs(1),
         });
+        let mysqld = MysqldOptions {
+            mysqld: find_mysqld(&xenon_skip::require("mysql")).unwrap(),
+            defaults_file: self.at("my.cnf"),
+            extra_args: Vec::new(),
+            data_dir: None,
+            user: None,
+            meta_dir: self.at("meta"),
+        };
         ServeRequest {
             mysql_client,
-            defaults_file: self.at("my.cnf"),
+            mysqld,
             data_dir: self.at("source"),
             parent: self.at("meta"),
             parallel: 2,
             iops: 100_000,
-            throttle_mib_s: 0,
+            throttle_mib_s: 4,
         }
     }
 
     async fn given(&self) -> Result<Vec<u8>, StreamError> {
-        let mut give = BackupSender::start(&self.kit, &self.request(), LIMITS).await?;
+        let mut give = ToolOutput::of_backup(&self.kit, &self.request(), false, LIMITS).await?;
         let mut all = Vec::new();
         while let Some(chunk) = give.next().await? {
             all.extend_from_slice(&chunk);
         }
-        let bytes = give.finish().await?;
-        assert_eq!(bytes, all.len() as u64);
         Ok(all)
     }
 
@@ -126,9 +133,13 @@ async fn a_stream_arrives_and_no_password_shows() {
     assert!(calls.contains("login=600") && !calls.contains("s3cr"), "{calls}");
     assert!(calls.starts_with("backup --defaults-file="), "the file comes first: {calls}");
     let socket = format!("--socket={}", campaign.at("socket").display());
-    for option in ["--parallel=2", "--throttle=100000", &socket, "--use-memory=67108864"] {
+    // The bandwidth limit does not become the tool's --throttle.
+    for option in
+        ["--parallel=2", "--throttle=100000", "--no-version-check", &socket, "--use-memory=67108864"]
+    {
         assert!(calls.contains(option), "{option}: {calls}");
     }
+    assert!(calls.contains("login-file=hidden"), "{calls}");
     campaign.all_gone().await;
 }
 
@@ -195,13 +206,13 @@ async fn reports_prepare_failures() {
 #[tokio::test]
 async fn kills_dropped_and_orphaned_tools() {
     let campaign = TimeoutNow::new("hang").await;
-    let mut give = BackupSender::start(&campaign.kit, &campaign.request(), LIMITS).await.unwrap();
+    let mut give = ToolOutput::of_backup(&campaign.kit, &campaign.request(), false, LIMITS).await.unwrap();
     assert!(give.next().await.unwrap().is_some());
     assert!(campaign.left() > 0 && campaign.at("meta/stream-give/login.cnf").exists());
     drop(give);
     campaign.all_gone().await;
     // Simulate a tool that a crashed agent has orphaned.
-    let mut give = BackupSender::start(&campaign.kit, &campaign.request(), LIMITS).await.unwrap();
+    let mut give = ToolOutput::of_backup(&campaign.kit, &campaign.request(), false, LIMITS).await.unwrap();
     assert!(give.next().await.unwrap().is_some());
     std::mem::forget(give);
     assert!(campaign.left() > 0);
@@ -209,20 +220,4 @@ async fn kills_dropped_and_orphaned_tools() {
     assert_eq!(campaign.left(), 0);
     clean_up_sender(&campaign.at("meta")).await.unwrap();
     assert!(!campaign.at("meta/stream-give").exists(), "nor the password");
-}
-
-#[tokio::test]
-async fn limits_bandwidth() {
-    let campaign = TimeoutNow::new("").await;
-    let request = ServeRequest { throttle_mib_s: 4, ..campaign.request() };
-    let began = Instant::now();
-    let mut give = BackupSender::start(&campaign.kit, &request, LIMITS).await.unwrap();
-    let mut bytes = 0;
-    while let Some(chunk) = give.next().await.unwrap() {
-        bytes += chunk.len();
-    }
-    give.finish().await.unwrap();
-    let (took, least) = (began.elapsed(), Duration::from_millis(600));
-    assert!(bytes > 3_000_000 && took >= least, "{bytes} bytes in {took:?}");
-    assert!(std::fs::read_to_string(campaign.at("calls")).unwrap().contains("--throttle=1 "));
 }

@@ -279,7 +279,7 @@ section! {
         /// Directory of xtrabackup and xbstream (or mariadb-backup and mbstream). If it lacks them, or is `.`, they are
         /// looked for on PATH, MariaDB's beside the server's program first.
         "xtrabackup-bindir" xtrabackup_bindir: PathBuf = PathBuf::from("."),
-        /// The tool's `--throttle` while a copy is served by stream; xtrabackup counts 10 MB a second.
+        /// The backup tool's `--throttle`, in reads per second. It also applies while the tool holds its lock.
         "backup-iops-limits" backup_iops_limits: u64 = 100_000,
         /// Memory for preparing a copy that came by stream: `2GB`, `512M`.
         "backup-use-memory" backup_use_memory: String = "2GB".to_owned(),

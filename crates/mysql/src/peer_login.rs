@@ -1,10 +1,11 @@
 //! Logs in to other members' servers, to check the replication account, TLS and their replication source.
 
 use std::collections::BTreeSet;
+use std::future::pending;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use xenon_gtid::Uuid;
 use xenon_plan::SqlError;
 use xenon_plan::observation::{ReceiverState, Replication};
@@ -103,12 +104,41 @@ impl LoginProbes {
         // A failure forgets the result, because the server may require TLS by now.
         let was_without_tls = without_tls().remove(&server);
         let tls = if was_without_tls { &PeerTls::Off } else { tls };
-        let (link, transport) = open(host, port, user, password, tls, until).await?;
+        let opening = Box::pin(open(host, port, user, password, tls, until));
+        let (link, transport) = noting_delay(opening, host, port, until).await?;
         if transport == Transport::PlainTcp {
             without_tls().insert(server);
         }
         link.quit(until).await;
         Ok(())
+    }
+}
+
+/// Tells a server that delays one account from one that accepts no connections. `connection_control` delays correct logins
+/// too, once anybody has used wrong passwords for that account (seen on 9.7.4).
+async fn noting_delay<T>(
+    login: impl Future<Output = Result<T, SqlError>>,
+    host: &str,
+    port: u16,
+    until: Instant,
+) -> Result<T, SqlError> {
+    let half = until.saturating_duration_since(Instant::now()) / 2;
+    let mut has_greeted = false;
+    // Only a slow login costs this second connection.
+    let greeting = async {
+        sleep(half).await;
+        has_greeted = Greeting::read(host, port, half).await.is_some();
+        pending().await
+    };
+    let result = tokio::select! {
+        result = login => result,
+        never = greeting => never,
+    };
+    match result {
+        Err(SqlError::Timeout { .. }) if has_greeted => {
+            Err(SqlError::LoginDelayed { address: format!("{host}:{port}") })
+        }
+        result => result,
     }
 }
 

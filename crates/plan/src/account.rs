@@ -201,7 +201,11 @@ fn is_like(pattern: &[u8], text: &[u8]) -> bool {
 
 /// Receiver errors for a refused login: wrong password, no account for the host, expired password, locked account,
 /// missing authentication plugin, or missing replication privilege. MariaDB answers 1045 or 1698 for an unknown user.
-const LOGIN_REFUSED_ERRORS: [u32; 10] = [1045, 1130, 1251, 1524, 1698, 1820, 1862, 3118, 3955, 13120];
+const LOGIN_REFUSED_ERRORS: [u32; 12] =
+    [1045, 1130, 1251, 1524, 1698, 1820, 1862, 3118, 3955, ACCOUNT_BLOCKED as u32, 4151, 13120];
+
+/// MariaDB's error for an account with `max_password_errors` failed logins in a row.
+pub const ACCOUNT_BLOCKED: u16 = 4150;
 
 /// Whether a receiver with this error (`Last_IO_Errno`) is refused for its account.
 pub fn is_refusal(errno: u32) -> bool {

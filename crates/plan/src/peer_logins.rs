@@ -88,6 +88,7 @@ impl PeerLogins {
         let is_broken_handshake = matches!(
             error,
             SqlError::Lost { .. }
+                | SqlError::LoginDelayed { .. }
                 | SqlError::Unsupported { .. }
                 | SqlError::Unreachable { nobody_listens: false, .. }
         );
@@ -137,6 +138,9 @@ impl PeerLogins {
         match error {
             SqlError::TooManyConnections { .. } => "no free connection",
             SqlError::Timeout { .. } => "no answer",
+            SqlError::LoginDelayed { .. } => {
+                "it delays the replication account, as connection_control does after somebody's wrong passwords"
+            }
             SqlError::Unreachable { cause, .. } | SqlError::Lost { cause, .. } => cause,
             SqlError::AccessDenied { message, .. } | SqlError::Server { message, .. } => message,
             SqlError::Unsupported { why, .. } => why,
@@ -197,6 +201,7 @@ mod tests {
                 Code::LoginFailing,
             ),
             (SqlError::AccessDenied { what: what(), code: 1045, message: what() }, false, Code::LoginFailing),
+            (SqlError::LoginDelayed { address: what() }, false, Code::LoginFailing),
             (SqlError::TooManyConnections { what: what(), code: 1040 }, false, Code::ConnectionsExhausted),
         ] {
             let mut logins = PeerLogins::default();

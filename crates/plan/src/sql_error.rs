@@ -26,6 +26,12 @@ pub enum SqlError {
         /// The deadline, milliseconds.
         after_ms: u64,
     },
+    /// The server accepts connections, but has not completed this login in time.
+    #[error("connecting to {address}: the server greets, but delays this account's login")]
+    LoginDelayed {
+        /// `host:port`.
+        address: String,
+    },
     /// The login failed, or the account lacks a privilege.
     #[error(
         "{what}: access denied (error {code}: {message}); check mysql.admin and mysql.passwd and the account's rights"

@@ -2,11 +2,11 @@
 
 use anyhow::{Context, Result, ensure};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use xenon_api::{JobPhase, Request};
 use xenon_election::Rejoin;
-use xenon_testkit::{Fault, Volume};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options, skip_without_pause_support};
+use xenon_testkit::{Fault, Flavor, Volume};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options, options_of, skip_without_pause_support};
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
@@ -69,6 +69,39 @@ async fn nightly_rebuilds_replica_with_deleted_data() -> Result<()> {
     story.rebuilt(node, REBUILT).await?;
     story.end(2, Vec::new()).await?;
     Ok(())
+}
+
+/// W4.20: the primary is restarted to free the copy. A commit of this client would block it again.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_rebuilds_both_replicas_beside_a_client_with_super() -> Result<()> {
+    let (story, leader) = Story::begin_with(options_of(Flavor::MySql, 3)?, COMES_UP).await?;
+    story.run_on(leader, "CREATE TABLE app.privileged (id INT AUTO_INCREMENT PRIMARY KEY)").await?;
+    let writer = async {
+        loop {
+            // The server is down or closed for much of the time.
+            let _ = story.run_on(leader, "INSERT INTO app.privileged VALUES ()").await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let recovery = async {
+        let replicas = [(leader + 1) % 3, (leader + 2) % 3];
+        for node in replicas {
+            story.strike(Fault::DataDeleted(node)).await?;
+        }
+        let is_closed = async || {
+            let warnings = story.cluster.status(leader).await.ok()?.warnings;
+            warnings.iter().find(|warning| warning.contains("stays read-only until a rebuilt"))?;
+            let mut sql = story.cluster.admin(leader).await.ok()?;
+            sql.row::<u8>("SELECT @@super_read_only", HEALS).await.ok().filter(|is_on| *is_on == 1)
+        };
+        story.cluster.wait_until(REBUILT, "the restarted primary admits no writer", is_closed).await?;
+        story.cluster.wait_all_following(2, REBUILT).await
+    };
+    tokio::select! {
+        recovered = recovery => recovered?,
+        () = writer => unreachable!("the writer never ends"),
+    };
+    story.end(2, Vec::new()).await.map(drop)
 }
 
 /// It cannot follow with the copy either: that try has failed, and the next one begins.

@@ -1,6 +1,7 @@
 //! State shared by all IO tasks: the config, clients for mysqld and other agents, and the channel to the node.
 
 use super::bootstrap::Bootstrap;
+use super::copy::ToolFailure;
 use super::installation::Installation;
 use super::port_threads::PortThreads;
 use super::process;
@@ -47,6 +48,7 @@ pub(crate) struct Context {
     pub(crate) replication_user: String,
     pub(crate) replication_tls: PeerTls,
     pub(crate) login_probes: xenon_mysql::LoginProbes,
+    pub(crate) tool_failure: ToolFailure,
     pub(crate) primary_variables: Vec<(String, String)>,
     pub(crate) replica_variables: Vec<(String, String)>,
     /// How long the term marker waits for acknowledgements while no replica is logging in.
@@ -84,6 +86,7 @@ impl Context {
             inputs,
             replication_user: config.replication.user.clone(),
             login_probes: xenon_mysql::LoginProbes::default(),
+            tool_failure: ToolFailure::default(),
             replication_tls: PeerTls::new(
                 config.replication.ssl,
                 config.replication.ssl_fallback,

@@ -88,7 +88,14 @@ impl Host for RealHost<'_> {
 
     async fn copy_tools(&self) -> (Vec<BackupToolInfo>, Option<String>) {
         let places = self.context.backup_tool_paths();
-        tokio::join!(copy::tools(&places), copy::local_clone_obstacle(&self.mysqld))
+        let (mut tools, no_clone) =
+            tokio::join!(copy::tools(&places), copy::local_clone_obstacle(&self.mysqld));
+        if let Some(why) = self.context.tool_failure.obstacle() {
+            for tool in tools.iter_mut().filter(|tool| tool.found.is_ok()) {
+                tool.found = Err(why.as_str().into());
+            }
+        }
+        (tools, no_clone)
     }
 
     async fn grants_at(&self, donor: &DonorFacts) -> Result<Vec<String>, SqlError> {

@@ -33,15 +33,20 @@ pub async fn backup_method(client: &MysqlClient, places: &BackupToolPaths) -> Re
         obstacle => obstacle,
     };
     let Some(obstacle) = obstacle else { return Ok(physical) };
-    let no_logical = match logical_copy_obstacle(client, QUERY_TIMEOUT).await? {
-        None if physical != CopyMethod::Mariabackup => encryption_obstacle(client).await?,
-        obstacle => obstacle,
-    };
-    let Some(why) = no_logical else { return Ok(CopyMethod::Logical) };
+    let Some(why) = logical_backup_obstacle(client).await? else { return Ok(CopyMethod::Logical) };
     Err(CopyError::impossible(
         "making a backup",
         format!("by {}: {obstacle}; by logical: {why}", physical.word()),
     ))
+}
+
+/// Returns the reason why the server cannot be backed up by a logical copy, if there is one.
+pub(super) async fn logical_backup_obstacle(client: &MysqlClient) -> Result<Option<String>, SqlError> {
+    let obstacle = logical_copy_obstacle(client, QUERY_TIMEOUT).await?;
+    if obstacle.is_some() || client.server_dialect(QUERY_TIMEOUT).await?.has_mariadb_backup() {
+        return Ok(obstacle);
+    }
+    encryption_obstacle(client).await
 }
 
 /// The scratch server would add its own master key to the keyring, where the running server could overwrite it.

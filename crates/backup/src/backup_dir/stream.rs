@@ -51,7 +51,7 @@ pub(super) async fn copy_with_tool(
     let limits = StreamLimits::default();
     let serve = ServeRequest {
         mysql_client: request.mysql_client.clone(),
-        defaults_file: request.mysqld.defaults_file.clone(),
+        mysqld: request.mysqld.clone(),
         data_dir: data_dir.to_owned(),
         parent: own.path().to_owned(),
         parallel: request.stream.parallel,

@@ -16,6 +16,7 @@ use xenon_plan::rebuild::CopyMethod;
 
 use super::check::check_target;
 use super::files::{digest, list, tidy};
+use super::method::logical_backup_obstacle;
 use super::replace::{may_replace, replace};
 use super::{DATA, MANIFEST, MANIFEST_SUM, stream};
 use crate::clone::clone_data;
@@ -116,7 +117,7 @@ pub async fn take_backup(
     let destination = check_backup_target(request).await?;
     let meta = &request.mysqld.meta_dir;
     abandon_backup(&destination.to, meta).await?;
-    let outcome = create_backup(request, &destination, progress, cancel).await;
+    let outcome = Box::pin(create_by_best_method(request, &destination, progress, cancel)).await;
     if outcome.is_err()
         && let Err(error) = abandon_backup(&destination.to, meta).await
     {
@@ -137,9 +138,33 @@ pub async fn abandon_backup(to: &Path, meta: &Path) -> Result<(), CopyError> {
     blocking(move || work.remove()).await
 }
 
+/// Repeats the backup as a logical copy if the backup tool turns out to be unsuitable.
+async fn create_by_best_method(
+    request: &BackupRequest,
+    destination: &BackupDestination,
+    progress: &watch::Sender<BackupProgress>,
+    cancel: watch::Receiver<bool>,
+) -> Result<Manifest, CopyError> {
+    let method = backup_method(&request.mysql_client, &request.stream.places).await?;
+    let first = create_backup(request, destination, method, Vec::new(), progress, cancel.clone());
+    let error = match Box::pin(first).await {
+        Err(error) if error.rules_out_tool() => error,
+        outcome => return outcome,
+    };
+    if logical_backup_obstacle(&request.mysql_client).await?.is_some() {
+        return Err(error);
+    }
+    let note = format!("this backup is a logical copy, because {error}");
+    tracing::warn!("{note}");
+    abandon_backup(&destination.to, &request.mysqld.meta_dir).await?;
+    Box::pin(create_backup(request, destination, CopyMethod::Logical, vec![note], progress, cancel)).await
+}
+
 async fn create_backup(
     request: &BackupRequest,
     destination: &BackupDestination,
+    method: CopyMethod,
+    mut notes: Vec<String>,
     progress: &watch::Sender<BackupProgress>,
     cancel: watch::Receiver<bool>,
 ) -> Result<Manifest, CopyError> {
@@ -164,10 +189,8 @@ async fn create_backup(
         record: Some(ServerRecord::read(&request.mysql_client, &request.mysqld).await?),
     };
     let mut events = enabled_events(&request.mysql_client).await?;
-    let mut notes = Vec::new();
 
     report_progress(progress, BackupPhase::Copy, 0, destination.data_bytes);
-    let method = backup_method(&request.mysql_client, &request.stream.places).await?;
     let facts = match method {
         CopyMethod::Clone => {
             clone_locally(request, &data, progress, cancel.clone()).await?;

@@ -9,7 +9,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rustix::fd::OwnedFd;
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open, pidfd_send_signal};
+use rustix::process::{
+    Pid, PidfdFlags, Resource, Rlimit, Signal, getrlimit, kill_process_group, pidfd_open, pidfd_send_signal,
+    prlimit,
+};
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::task::JoinHandle;
@@ -77,6 +80,8 @@ impl ToolProcess {
             .args(arguments)
             .env(WORK_DIR_VARIABLE, job_dir)
             .env("LC_ALL", "C")
+            // The tools read ~/.mylogin.cnf last, even with --defaults-file, so its password would replace the agent's.
+            .env("MYSQL_TEST_LOGIN_FILE", job_dir.join("no-login-file"))
             .env_remove("NOTIFY_SOCKET");
         // InnoDB needs temporary files, and a container's /tmp may be read-only.
         if rustix::fs::access(std::env::temp_dir(), rustix::fs::Access::WRITE_OK).is_err() {
@@ -89,6 +94,7 @@ impl ToolProcess {
         let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         if let Some(pid) = group {
             crate::memory::make_expendable(pid.as_raw_pid());
+            raise_open_files_limit(pid);
         }
         let output = Arc::new(Mutex::new(CapturedOutput {
             bytes: VecDeque::new(),
@@ -205,6 +211,13 @@ impl Drop for ToolProcess {
         self.kill();
         self.capture_task.abort();
     }
+}
+
+/// The tools open all tablespaces at once, and an agent that was started from a shell has a soft limit of 1,024 files.
+fn raise_open_files_limit(tool: Pid) {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    // The tool may have exited already, and it reports a lack of file descriptors itself.
+    let _ = prlimit(Some(tool), Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
 /// Removes the password hash from the grants that mariadb-backup prints when a privilege is missing (seen on 10.11).

@@ -39,6 +39,23 @@ pub enum StreamError {
          copy the primary instead"
     )]
     AppliedXa,
+    /// A MySQL 5.7 server ran an XA statement during the copy.
+    #[error(
+        "the server ran an XA transaction during the copy, so the data from XtraBackup 2.4 may not match its GTID position"
+    )]
+    RanXa,
+    /// The tool was ended, because clients waited for its lock.
+    #[error(
+        "the backup tool was ended, because clients waited for its lock{}",
+        blocker.as_ref().map(|blocker| format!(", probably behind {blocker}")).unwrap_or_default()
+    )]
+    GaveWay { blocker: Option<String> },
+    /// A long statement kept the tool from taking its lock.
+    #[error("the backup tool could not take its lock in time, probably because of {blocker}")]
+    NoLock { blocker: String },
+    /// The tool has reported success, but its copy is incomplete.
+    #[error("the backup tool's copy lacks {count} {kind} of its source: {}", names.join(", "))]
+    Lacks { kind: &'static str, count: usize, names: Vec<String> },
     /// A setting cannot be used.
     #[error("{setting}: {why}")]
     Setting { setting: &'static str, why: String },
@@ -48,6 +65,11 @@ pub enum StreamError {
 }
 
 impl StreamError {
+    /// Returns whether the tool would probably fail again on this server, where a logical copy would not.
+    pub fn rules_out_tool(&self) -> bool {
+        matches!(self, Self::RanXa | Self::GaveWay { .. } | Self::NoLock { .. } | Self::Lacks { .. })
+    }
+
     pub(crate) fn io(doing: &'static str, path: &Path, source: io::Error) -> Self {
         Self::Copy(CopyError::io(doing, path, source))
     }

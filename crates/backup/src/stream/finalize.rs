@@ -12,6 +12,8 @@ use xenon_mysql::{MysqlClient, ServerFacts, mariadb_set_position_sql, mysql57_se
 use xenon_mysqld::program_dialect;
 use xenon_plan::SqlError;
 
+use super::inventory::{self, Inventory};
+use crate::task::blocking;
 use crate::work_dir::sync_dir;
 use crate::{CopyError, CopyPosition, Scratch, ScratchOptions, StreamError};
 
@@ -44,6 +46,10 @@ fn is_not_data(name: &str) -> bool {
     if name.starts_with("aria_log") {
         return false;
     }
+    // `finalize_copy` reads and removes it.
+    if name == inventory::FILE {
+        return false;
+    }
     let reports = ["xtrabackup_", "mariadb_backup_"].iter().any(|prefix| name.starts_with(prefix));
     let log = name.rsplit_once('.').is_some_and(|(base, number)| {
         !base.is_empty()
@@ -72,8 +78,11 @@ pub async fn finalize_copy(
         return Err(CopyError::incomplete(copy, why).into());
     }
     let scratch = Scratch::start_on(options, copy, START_TIMEOUT).await?;
-    let settled = set_position(&scratch, copy, position).await;
-    match settled {
+    let settled = async {
+        require_inventory(&scratch, copy).await?;
+        set_position(&scratch, copy, position).await
+    };
+    match Box::pin(settled).await {
         Ok(facts) => {
             scratch.stop(STOP_TIMEOUT).await?;
             Ok(facts)
@@ -83,6 +92,16 @@ pub async fn finalize_copy(
             Err(error)
         }
     }
+}
+
+/// Checks that the copy has everything that its inventory lists, and then removes that file.
+async fn require_inventory(scratch: &Scratch, copy: &Path) -> Result<(), StreamError> {
+    let dir = copy.to_owned();
+    let Some(wanted) = blocking(move || Inventory::read(&dir)).await? else { return Ok(()) };
+    wanted.require_in(&Inventory::of_server(scratch.mysql_client()).await?)?;
+    let file = copy.join(inventory::FILE);
+    remove_if_exists(&file).map_err(|error| StreamError::io("cannot remove", &file, error))?;
+    Ok(())
 }
 
 async fn set_position(

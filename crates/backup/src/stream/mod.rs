@@ -9,12 +9,17 @@
 pub(crate) mod child;
 pub(crate) mod error;
 pub(crate) mod finalize;
+mod inventory;
 mod option_file;
 pub(crate) mod owner;
 pub(crate) mod position;
 pub(crate) mod prepare;
 pub(crate) mod receiver;
 pub(crate) mod sender;
+mod sessions;
+mod stall_guard;
+mod throttle;
+pub(crate) mod tool_output;
 pub(crate) mod tools;
 mod xa_guard;
 

@@ -1,7 +1,12 @@
-//! Passes the password to a backup tool in a private, temporary option file.
+//! Passes the password and the server's storage settings to a backup tool, in a private, temporary option file.
+//!
+//! The tool must not read the server's own file. An administrator's settings there, such as `tables-exclude` or `no-lock`,
+//! would make copies incomplete or inconsistent.
 
+use std::ffi::OsStr;
 use std::fs::OpenOptions;
 use std::io::Write;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -10,8 +15,21 @@ use xenon_mysql::Secret;
 
 use crate::StreamError;
 
-/// Groups that the programs read as clients; the first is MySQL's own.
-const GROUPS: [&str; 4] = ["client", "xtrabackup", "mariabackup", "mariadb-backup"];
+/// The beginnings of the server options that describe its files, or that the tools share with it.
+const STORAGE_OPTIONS: [&str; 12] = [
+    "innodb_",
+    "aria_",
+    "rocksdb_",
+    "keyring_",
+    "file_key_management",
+    "log_bin",
+    "tmpdir",
+    "plugin_dir",
+    "character_sets_dir",
+    "server_id",
+    "lower_case_table_names",
+    "open_files_limit",
+];
 
 /// Dropping it removes the file.
 #[derive(Debug)]
@@ -20,15 +38,19 @@ pub(super) struct OptionFile {
 }
 
 impl OptionFile {
-    /// Writes a file with mode 0600 that includes the server's option file and adds the password. Blocking.
-    pub(super) fn write(dir: &Path, server: &Path, password: &Secret) -> Result<Self, StreamError> {
+    /// Writes a file with mode 0600 from the server's options and the password. Blocking.
+    pub(super) fn write<'a>(
+        dir: &Path,
+        server: impl Iterator<Item = (&'a str, &'a OsStr)>,
+        password: &Secret,
+    ) -> Result<Self, StreamError> {
         let path = dir.join("login.cnf");
         let text = text(server, password)?;
         remove_if_exists(&path).map_err(|error| StreamError::io("cannot remove", &path, error))?;
         let mut options = OpenOptions::new();
         let file = options.write(true).create_new(true).mode(0o600).open(&path);
         let made = Self { path: path.clone() };
-        let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+        let written = file.and_then(|mut file| file.write_all(&text));
         written.map_err(|error| StreamError::io("cannot write", &path, error))?;
         Ok(made)
     }
@@ -46,29 +68,37 @@ impl Drop for OptionFile {
     }
 }
 
-fn text(server: &Path, password: &Secret) -> Result<String, StreamError> {
-    let wrong = |setting, why: &str| StreamError::Setting { setting, why: why.to_owned() };
-    // A relative path refers to the agent's working directory, not to that of the including file.
-    let server =
-        std::path::absolute(server).map_err(|error| StreamError::io("cannot find", server, error))?;
-    let Some(server) = server.to_str().filter(|path| !path.contains('\n')) else {
-        return Err(wrong("mysql.defaults-file", "must be a path of UTF-8 text without a line break"));
-    };
-    let password = quoted(password.reveal())
-        .ok_or_else(|| wrong("mysql.passwd", "has a line break or a NUL, which no option file can hold"))?;
-    let mut text = format!("!include {server}\n");
-    for group in GROUPS {
-        text.push_str(&format!("[{group}]\npassword={password}\n"));
+fn text<'a>(
+    server: impl Iterator<Item = (&'a str, &'a OsStr)>,
+    password: &Secret,
+) -> Result<Vec<u8>, StreamError> {
+    if password.reveal().contains(['\n', '\r', '\0']) {
+        let why = "has a line break or a NUL, which no option file can hold".to_owned();
+        return Err(StreamError::Setting { setting: "mysql.passwd", why });
     }
+    let mut text = b"[mysqld]\n".to_vec();
+    for (name, value) in server {
+        if STORAGE_OPTIONS.iter().any(|prefix| name.starts_with(prefix)) {
+            text.extend(line(name, value.as_bytes()));
+        }
+    }
+    text.extend(b"[client]\n");
+    text.extend(line("password", password.reveal().as_bytes()));
     Ok(text)
 }
 
-/// Quotes and escapes a value for an option file.
-fn quoted(value: &str) -> Option<String> {
-    if value.contains(['\n', '\r', '\0']) {
-        return None;
+/// Returns `name="value"`, with the escapes of an option file.
+fn line(name: &str, value: &[u8]) -> Vec<u8> {
+    let mut line = format!("{name}=\"").into_bytes();
+    for byte in value {
+        match byte {
+            b'\\' | b'"' => line.extend([b'\\', *byte]),
+            b'\n' => line.extend(b"\\n"),
+            _ => line.push(*byte),
+        }
     }
-    Some(format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\"")))
+    line.extend(b"\"\n");
+    line
 }
 
 #[cfg(test)]
@@ -79,20 +109,21 @@ mod tests {
     #[test]
     fn password_file_is_private_and_temporary() {
         let dir = tempfile::tempdir().expect("directory");
-        let server = Path::new("/etc/my.cnf");
+        let options = [("innodb_page_size", "8k"), ("user", "mysql"), ("tables_exclude", "a[.]b")];
+        let server = || options.into_iter().map(|(name, value)| (name, OsStr::new(value)));
         let path = {
-            let file = OptionFile::write(dir.path(), server, &r#"a"b\c#d"#.into()).expect("written");
+            let file = OptionFile::write(dir.path(), server(), &r#"a"b\c#d"#.into()).expect("written");
             let mode = std::fs::metadata(file.path()).expect("there").permissions().mode();
             assert_eq!(mode & 0o777, 0o600);
             let text = std::fs::read_to_string(file.path()).expect("text");
-            assert!(text.starts_with("!include /etc/my.cnf\n[client]\n"), "{text}");
+            assert!(text.starts_with("[mysqld]\ninnodb_page_size=\"8k\"\n[client]\n"), "{text}");
             assert!(text.contains(r#"password="a\"b\\c#d""#), "{text}");
             // An earlier one may have been left by a crash.
-            std::mem::forget(OptionFile::write(dir.path(), server, &"x".into()).expect("again"));
+            std::mem::forget(OptionFile::write(dir.path(), server(), &"x".into()).expect("again"));
             dir.path().join("login.cnf")
         };
         assert!(!path.exists());
-        let error = OptionFile::write(dir.path(), server, &"hun\nter2".into()).expect_err("a line break");
+        let error = OptionFile::write(dir.path(), server(), &"hun\nter2".into()).expect_err("a line break");
         assert!(!error.to_string().contains("hun"), "{error}");
     }
 }

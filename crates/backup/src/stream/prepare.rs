@@ -7,6 +7,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::child::{ToolCommand, ToolProcess, option};
+use super::inventory::Inventory;
+use crate::task::blocking;
 use crate::{BackupTools, StreamError, StreamLimits};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -21,14 +23,21 @@ pub async fn prepare_copy(
     memory_bytes: u64,
     limits: StreamLimits,
 ) -> Result<(), StreamError> {
+    let mut arguments = vec![
+        // The tools read the copy's backup-my.cnf instead of the host's option files. --no-defaults would skip it.
+        "--prepare".into(),
+        option("target-dir", dir),
+        option("use-memory", crate::memory::fitted(memory_bytes).to_string()),
+    ];
+    let copy = dir.to_owned();
+    let inventory = blocking(move || Inventory::read(&copy)).await?;
+    if tools.is_xtrabackup_2() && inventory.is_none_or(|inventory| inventory.may_have_xa) {
+        // The tool's rollback would discard prepared XA transactions (seen on 2.4.20). That of the server keeps them.
+        arguments.push("--apply-log-only".into());
+    }
     let start = ToolCommand {
         program: &tools.program,
-        arguments: vec![
-            // The tools read the copy's backup-my.cnf instead of the host's option files. --no-defaults would skip it.
-            "--prepare".into(),
-            option("target-dir", dir),
-            option("use-memory", crate::memory::fitted(memory_bytes).to_string()),
-        ],
+        arguments,
         stdin: Stdio::null(),
         stdout: Stdio::null(),
         job_dir,

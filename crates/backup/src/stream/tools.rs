@@ -66,6 +66,13 @@ pub struct BackupTools {
     pub(super) guard: Option<PathBuf>,
 }
 
+impl BackupTools {
+    /// Returns whether this is XtraBackup 2.4, the tool for MySQL 5.7.
+    pub(super) fn is_xtrabackup_2(&self) -> bool {
+        self.tool == Tool::Xtrabackup && self.version.starts_with("2.")
+    }
+}
+
 /// The search paths for the backup tools.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupToolPaths {

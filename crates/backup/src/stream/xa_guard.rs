@@ -1,7 +1,4 @@
-//! W4: fails a copy of a MariaDB replica that applies an XA statement meanwhile.
-//!
-//! The applier logs an XA statement, executes it and records its GTID in three steps, and the backup lock can stop it
-//! between them. The copy then repeats or skips that statement. A client holds the lock throughout, so a primary is safe.
+//! W4: fails a copy during which XA statements ran that the tool's lock does not hold back as a whole.
 
 use std::time::Duration;
 
@@ -10,14 +7,33 @@ use xenon_mysql::MysqlClient;
 use xenon_mysql::link::text;
 use xenon_plan::SqlError;
 
-use crate::{CopyError, StreamError};
+use crate::{BackupTools, CopyError, StreamError, Tool};
 
 const WHAT: &str = "counting XA statements";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The applier does not count `XA PREPARE`, but it counts the `XA END` before it.
 const SAMPLE: &str = "SELECT @@global.read_only; \
-     SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_xa_end', 'Com_xa_commit', 'Com_xa_rollback')";
+     SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_xa_end', 'Com_xa_prepare', 'Com_xa_commit', 'Com_xa_rollback')";
+
+/// Where an XA statement can make a copy differ from its GTID position.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum XaRisk {
+    /// MariaDB's applier logs an XA statement, executes it and records its GTID in three steps, and the backup lock can stop
+    /// it between them. The copy then repeats or skips that statement. A client holds the lock throughout.
+    OnReplica,
+    /// MySQL 5.7 logs a branch before it prepares it, and its early releases do not take the commit lock for that.
+    Anywhere,
+}
+
+impl XaRisk {
+    pub(super) fn of(tools: &BackupTools) -> Option<Self> {
+        match tools.tool {
+            Tool::Mariabackup => Some(Self::OnReplica),
+            Tool::Xtrabackup => tools.is_xtrabackup_2().then_some(Self::Anywhere),
+        }
+    }
+}
 
 #[derive(Debug)]
 struct Sample {
@@ -29,14 +45,15 @@ struct Sample {
 #[derive(Debug)]
 pub(super) struct XaGuard {
     mysql_client: MysqlClient,
+    risk: XaRisk,
     last: Sample,
     checked_at: Instant,
 }
 
 impl XaGuard {
-    pub(super) async fn start(mysql_client: &MysqlClient) -> Result<Self, StreamError> {
+    pub(super) async fn start(mysql_client: &MysqlClient, risk: XaRisk) -> Result<Self, StreamError> {
         let last = sample(mysql_client).await?;
-        Ok(Self { mysql_client: mysql_client.clone(), last, checked_at: Instant::now() })
+        Ok(Self { mysql_client: mysql_client.clone(), risk, last, checked_at: Instant::now() })
     }
 
     /// Checks every few seconds, so that a long copy fails early. The next check covers for a query that fails.
@@ -56,8 +73,11 @@ impl XaGuard {
 
     fn compare(&mut self, now: Sample) -> Result<(), StreamError> {
         let was_replica = self.last.is_read_only || now.is_read_only;
-        if was_replica && now.xa_statements != self.last.xa_statements {
-            return Err(StreamError::AppliedXa);
+        let has_run_xa = now.xa_statements != self.last.xa_statements;
+        match self.risk {
+            XaRisk::OnReplica if has_run_xa && was_replica => return Err(StreamError::AppliedXa),
+            XaRisk::Anywhere if has_run_xa => return Err(StreamError::RanXa),
+            _ => {}
         }
         self.last = now;
         Ok(())

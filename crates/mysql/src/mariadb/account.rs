@@ -3,14 +3,16 @@
 use serde_json::Value;
 use tokio::time::Instant;
 use xenon_plan::SqlError;
-use xenon_plan::account::{Account, Privilege};
+use xenon_plan::account::{ACCOUNT_BLOCKED, ANY_HOST, Account, Privilege};
 
-use crate::Secret;
 use crate::control::{Control, ReplicationAccounts, StoredPassword, require_certificate};
-use crate::link::{Rows, text};
+use crate::link::{Purpose, Rows, text};
 use crate::literal::quoted_line;
+use crate::{MysqlClient, MysqlClientOptions, Secret};
 
 const ACCOUNTS: usize = 100;
+/// The default of `max_password_errors`.
+const NO_PASSWORD_LIMIT: u32 = u32::MAX;
 /// The bit of this privilege in the `access` field.
 const SLAVE_MONITOR: u64 = 1 << 38;
 
@@ -18,15 +20,15 @@ impl Control {
     pub(crate) async fn mariadb_accounts(
         &mut self,
         what: &str,
-        user: &str,
+        name: &str,
         password: &Secret,
         until: Instant,
     ) -> Result<ReplicationAccounts, SqlError> {
-        let user = quoted_line(what, user)?;
+        let user = quoted_line(what, name)?;
         let sql = format!(
             "SELECT u.Host, u.Repl_slave_priv, u.Repl_client_priv, g.Priv, u.ssl_type FROM mysql.user u \
              JOIN mysql.global_priv g ON g.User = u.User AND g.Host = u.Host WHERE u.User = {user} LIMIT {ACCOUNTS}; \
-             SELECT @@global.skip_name_resolve"
+             SELECT @@global.skip_name_resolve, @@global.max_password_errors < {NO_PASSWORD_LIMIT}"
         );
         let sets = self.link()?.query(what, sql, until).await?;
         let known = self.known_passwords();
@@ -53,9 +55,20 @@ impl Control {
             };
             (account, password_kept)
         });
-        let accounts = accounts.collect();
-        let skip_name_resolve =
-            sets.get(1).and_then(|rows| rows.first()).and_then(|row| text(row, 0)).as_deref() == Some("1");
+        let mut accounts: Vec<(Account, StoredPassword)> = accounts.collect();
+        let is_on = |index| sets.get(1).and_then(|rows| text(rows.first()?, index)).as_deref() == Some("1");
+        let skip_name_resolve = is_on(0);
+        let may_be_blocked = is_on(1);
+        // A wrong password would itself count towards the limit.
+        let for_all = accounts.iter_mut().find(|(it, _)| it.host == ANY_HOST && it.password_matches);
+        if may_be_blocked && let Some((account, _)) = for_all {
+            let options = MysqlClientOptions {
+                user: name.to_owned(),
+                password: password.clone(),
+                ..self.mysql_client.options().clone()
+            };
+            account.is_unrestricted &= !Box::pin(is_blocked(options, until)).await;
+        }
         // The agent's own account may write on a server that is read-only.
         Ok(ReplicationAccounts {
             accounts,
@@ -66,6 +79,12 @@ impl Control {
             is_mariadb: true,
         })
     }
+}
+
+/// Tries a login, because no table shows that wrong passwords have blocked an account (seen on 10.11).
+async fn is_blocked(options: MysqlClientOptions, until: Instant) -> bool {
+    let login = MysqlClient::new(options).open(Purpose::Reading, until).await;
+    login.is_err_and(|error| error.is_code(ACCOUNT_BLOCKED))
 }
 
 /// Returns whether the account is unlocked, unlimited and never expires, regardless of default_password_lifetime.

@@ -6,7 +6,7 @@ pub(crate) mod print_defaults;
 pub(crate) mod safe_start;
 pub(crate) mod validate;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
@@ -70,6 +70,12 @@ impl Defaults {
     /// Returns the names of all options.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.options.iter().map(|(name, _)| name.as_str())
+    }
+
+    /// Returns the options that have a value, in order.
+    pub fn values(&self) -> impl Iterator<Item = (&str, &OsStr)> {
+        let options = self.options.iter().map(|(name, value)| (name.as_str(), value.as_os_str()));
+        options.filter(|(_, value)| !value.is_empty())
     }
 
     /// Returns whether the option is present, with or without a value.

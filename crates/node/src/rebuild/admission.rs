@@ -45,11 +45,16 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Admiss
     if !request.dry_run {
         take_lock(host, &request).await?;
     }
+    let role = match best.leads {
+        true if request.from.is_some() => "the primary",
+        true => "the primary, since no replica can",
+        false => "a replica",
+    };
     let lines = vec![
         format!(
             "S1-S3  donor: {}, {}{}, {} of data; {answering} member(s) answer",
             best.id,
-            if best.leads { "the primary, since no replica can" } else { "a replica" },
+            role,
             best.lag_s.map(|lag| format!(" {lag} s behind")).unwrap_or_default(),
             bytes(facts.data_bytes),
         ),

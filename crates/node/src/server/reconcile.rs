@@ -175,7 +175,9 @@ impl Server {
 fn stop_before_opening(steps: &mut Vec<Planned>) -> bool {
     let Some(open) = steps.iter().position(|planned| planned.step == Step::Open) else { return false };
     steps.truncate(open);
-    // `AllowOwnWrites` is useless as the last step. It changes nothing on MariaDB, so it would be planned again at once.
-    steps.pop_if(|planned| planned.step == Step::AllowOwnWrites);
+    // Only the marker needs `AllowOwnWrites`, which also lets clients with SUPER write. Their commits could block a copy (W4.20).
+    if !steps.iter().any(|planned| matches!(planned.step, Step::WriteMarker { .. })) {
+        steps.retain(|planned| planned.step != Step::AllowOwnWrites);
+    }
     true
 }

@@ -10,6 +10,7 @@ mod logical;
 mod restore;
 mod runner;
 mod stream;
+mod tool_failure;
 
 pub(crate) use backup::{BackupEnd, BackupProgressReport, check_backup, clean_up_backup, take_backup};
 pub(crate) use clean::{Dropped, clean};
@@ -21,6 +22,7 @@ pub(crate) use runner::run;
 pub(crate) use stream::{
     ServeRequest, StreamCopyRequest, clean_up_sender, local_clone_obstacle, serve_copy, tools,
 };
+pub(crate) use tool_failure::ToolFailure;
 
 use error::{JobError, Result};
 use serde::{Deserialize, Serialize};
@@ -197,7 +199,10 @@ pub(crate) async fn verify(order: &CopyRequest, progress_tx: &ProgressSender) ->
         tracing::warn!(%error, "super_read_only could not be persisted for this node's next start");
     }
     let executed = match &order.stream {
-        Some(stream) => stream::finalize_copy(order, stream, progress_tx).await?,
+        Some(stream) => {
+            let finalized = stream::finalize_copy(order, stream, progress_tx).await;
+            finalized.inspect_err(|error| stream.tool_failure.record(error))?
+        }
         None => GtidSet::new(),
     };
     let (scratch, copy) = open_copy(&order.mysqld).await?;

@@ -1,7 +1,9 @@
 //! W4: sends and receives a backup tool's output over the channel between agents, without SSH.
 
 use super::runner::PROGRESS_INTERVAL;
-use super::{COPY_DIR, CopyRequest, JobError, ProgressSender, Result, SCRATCH_MIB, blocking, logical};
+use super::{
+    COPY_DIR, CopyRequest, JobError, ProgressSender, Result, SCRATCH_MIB, ToolFailure, blocking, logical,
+};
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -40,6 +42,7 @@ pub(crate) struct StreamCopyRequest {
     pub(crate) request: StreamRequest,
     pub(crate) method: CopyMethod,
     pub(crate) places: BackupToolPaths,
+    pub(crate) tool_failure: ToolFailure,
     /// `backup.backup-use-memory`.
     pub(crate) memory: String,
     /// How much data the donor has.
@@ -255,6 +258,7 @@ pub(crate) async fn serve_copy(
     order: ServeRequest,
     method: CopyMethod,
     places: BackupToolPaths,
+    tool_failure: &ToolFailure,
     mut writer: StreamWriter,
 ) -> Result<u64> {
     let sent = match tool_of(method) {
@@ -264,6 +268,7 @@ pub(crate) async fn serve_copy(
     let result = match sent {
         Ok(bytes) => writer.finish().await.map(|()| bytes).map_err(JobError::from),
         Err(why) => {
+            tool_failure.record(&why);
             writer.fail(why.to_string()).await;
             Err(why)
         }

@@ -195,6 +195,7 @@ fn stream_request(context: &Context, order: &PhaseRequest) -> Option<StreamCopyR
         },
         method: journal.method,
         places: context.backup_tool_paths(),
+        tool_failure: context.tool_failure.clone(),
         memory: backup.backup_use_memory.clone(),
         data_bytes: donor.data_bytes,
         executed: donor.executed.clone(),
@@ -265,7 +266,8 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
         return context.answer(caller, refusal).await;
     }
     let checked = if streams {
-        copy::describe_for_streams(&context.mysql_client, &data_dir, &context.backup_tool_paths(), facts)
+        let places = context.backup_tool_paths();
+        copy::describe_for_streams(&context.mysql_client, &data_dir, &places, &context.tool_failure, facts)
             .await
     } else {
         copy::donor(&context.mysql_client, &data_dir)
@@ -298,14 +300,14 @@ pub(super) async fn serve_copy(context: Arc<Context>, donation: Donation, writer
     let backup = &context.config.backup;
     let order = ServeRequest {
         mysql_client: context.mysql_client.clone(),
-        defaults_file: process::options(&context.config).defaults_file,
+        mysqld: process::options(&context.config),
         data_dir,
         parent: context.meta_dir().to_owned(),
         parallel: backup.backup_parallel,
         iops: backup.backup_iops_limits,
         throttle_mib_s,
     };
-    let result =
-        copy::serve_copy(order, method, context.backup_tool_paths(), writer).await.map_err(HostError::of);
+    let served = copy::serve_copy(order, method, context.backup_tool_paths(), &context.tool_failure, writer);
+    let result = served.await.map_err(HostError::of);
     context.report(Input::CopyServed { to, result }).await;
 }
