@@ -93,11 +93,13 @@ test-all test-rest:
 	WITH_DOC_TESTS=1 TMPDIR=$$(scripts/scratch) scripts/run-tests $(PROFILE) $(NEXTEST_PROFILE) $(SELECTION) \
 		--test-threads "$${NEXTEST_TEST_THREADS:-$$(($$(nproc) + 1))}" $(ARGS)
 
-test-hosts: ## Take three hosts with systemd through setup, upgrades and removal, on each server family (as root)
+test-hosts: ## Take three hosts with systemd through setup, adoption, upgrades and removal, on each server family (as root)
 	@$(call setup,hosts) && \
 	cargo build --profile $(PROFILE) --workspace --bins && \
 	for server in $(or $(XENON_SERVER),mariadb mysql); do \
-		XENON_BIN_DIR='$(BIN_DIR)' scripts/hosts/run '$(BIN_DIR)/hosts' --server $$server $(ARGS) || exit; \
+		for part in $(if $(ARGS),'','' --packages=setup --packages=adoption); do \
+			XENON_BIN_DIR='$(BIN_DIR)' scripts/hosts/run '$(BIN_DIR)/hosts' --server $$server $$part $(ARGS) || exit; \
+		done; \
 	done
 
 test-kubernetes: ## Test the Helm chart in a temporary, contained Kubernetes (as root; XENON_SERVER=mariadb)
@@ -181,7 +183,7 @@ clippy:
 lint-files:
 	@scripts/setup lint
 	cargo fmt --all --check
-	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/hosts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* .ci/run)
+	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/hosts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* packaging/hooks/* .ci/run)
 	scripts/check-purity --self-test
 	scripts/check-purity
 	scripts/manual

@@ -38,8 +38,8 @@ use crate::commands::import::ImportCommand;
 use crate::commands::init::InitArguments;
 use crate::commands::repair::RepairArguments;
 use crate::commands::rotate::RotateArguments;
-use crate::commands::setup::SetupArguments;
 use crate::commands::setup::uninstall::UninstallArguments;
+use crate::commands::setup::{HostHook, SetupArguments};
 use crate::commands::site::SiteCommand;
 use crate::completion;
 use crate::output::Output;
@@ -268,6 +268,9 @@ pub(crate) enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
+    /// Run a step for systemd or the package manager.
+    #[command(hide = true, subcommand, after_help = "Example:\n  xenoncli host-hook take-over")]
+    HostHook(HostHook),
     /// Print the command reference as Markdown.
     #[command(hide = true, after_help = "Example:\n  xenoncli reference > docs/reference/xenoncli.md")]
     Reference,

@@ -132,6 +132,7 @@ async fn run(arguments: Arguments) -> Outcome<Exit> {
             let asks = it.asks();
             Box::pin(commands::rotate::run(it.command, asks, access, output)).await
         }
+        Command::HostHook(hook) => Box::pin(commands::setup::run_hook(hook)).await,
         Command::Setup(options) => Box::pin(commands::setup::run(*options, access, output)).await,
         Command::Uninstall(options) => {
             Box::pin(commands::setup::uninstall::run(options, access, output)).await

@@ -60,7 +60,7 @@ pub use keyring::{Credential, Key, Keyring};
 pub use keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
 pub use legacy_peers::{LegacyPeers, LegacyPeersError, legacy_peers};
 pub use local_member::LocalMemberError;
-pub use locate::{DEFAULT_PATH, ENVIRONMENT, LocateError, POINTER, locate};
+pub use locate::{DEFAULT_PATH, ENVIRONMENT, LocateError, PACKAGE_HOLD, POINTER, locate};
 pub use name::{Name, NameError};
 pub use parse::{Loaded, Source, TEXT_LIMIT_BYTES, parse};
 pub use period::{Period, TimeOfDay};

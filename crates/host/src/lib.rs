@@ -6,6 +6,7 @@ mod memory;
 mod network;
 mod proc;
 mod stat;
+pub mod units;
 
 pub use environment::{config_overrides, hide_config_overrides};
 pub use file::{AtomicWrite, disk_bytes, remove_if_exists, replace_file, set_owner, sync_dir};

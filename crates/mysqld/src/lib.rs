@@ -38,7 +38,7 @@ pub use options::Defaults;
 pub use options::mysqld_safe::{SafeSection, ignored_mysqld_safe_options};
 pub use options::persisted::{persist_read_only, persisted_settings};
 pub use options::safe_start::missing_safe_start_options;
-pub use options::validate::rejected_option;
+pub use options::validate::{accepts_native_passwords, rejected_option};
 pub use process::arguments::has_memory_for_appliers;
 pub use process::data_dir::dir_of;
 pub use process::error::StartError;

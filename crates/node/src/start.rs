@@ -37,6 +37,8 @@ pub struct Start {
     pub calendar: fn(u64) -> String,
     /// A mysqld executable is available.
     pub has_program: bool,
+    /// The package manager is replacing the stopped server, so the agent must not start it.
+    pub is_server_held: bool,
     /// The persisted state.
     pub notes: SavedState,
     /// The initial state of the service address.

@@ -41,6 +41,16 @@ impl<'a, A: Agents> Restarter<'a, A> {
         }
         let before = before.mysqld;
         request_change(self.agents, node, Request::MysqlRestart).await?;
+        self.wait_for_start(node, before.pid, before.starts).await
+    }
+
+    /// Waits until a process other than `old_pid` answers. The agent had started mysqld `old_starts` times before.
+    pub(crate) async fn wait_for_start(
+        &mut self,
+        node: &str,
+        old_pid: Option<u32>,
+        old_starts: u64,
+    ) -> Outcome {
         let wait = self.wait();
         let mut obstacle = String::new();
         loop {
@@ -50,11 +60,11 @@ impl<'a, A: Agents> Restarter<'a, A> {
                 obstacle = format!("{node} does not answer");
                 continue;
             };
-            if status.mysql.alive && status.mysqld.pid.is_some() && status.mysqld.pid != before.pid {
+            if status.mysql.alive && status.mysqld.pid.is_some() && status.mysqld.pid != old_pid {
                 return Ok(());
             }
             let error = &status.mysqld.last_error;
-            if status.mysqld.starts >= before.starts + STARTS_MAX && !status.mysql.alive {
+            if status.mysqld.starts >= old_starts + STARTS_MAX && !status.mysql.alive {
                 return Err(Failure::new(format!("mysqld of {node} does not come up: {error}")));
             }
             obstacle = format!("mysqld of {node} does not answer yet: {error}");
@@ -120,7 +130,7 @@ fn maintenance_end_ms() -> u64 {
     unix_ms_after(MAINTENANCE)
 }
 
-fn unix_ms_after(delay: Duration) -> u64 {
+pub(crate) fn unix_ms_after(delay: Duration) -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from((since + delay).as_millis()).unwrap_or(u64::MAX)
 }

@@ -45,6 +45,9 @@ pub struct ServerFacts {
     pub renames_relay_logs: bool,
     /// The agent starts its server.
     pub can_restart: bool,
+    /// The server's own unit, if that would still restart it, or delete the directory of its socket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub competing_unit: Option<String>,
     /// M2: the ways in which the server could still commit as a replica.
     #[serde(default)]
     pub write_paths: Vec<Obstacle>,
@@ -257,6 +260,13 @@ fn setup_obstacles(server: &ServerFacts) -> Vec<Obstacle> {
     if !missing_lines.is_empty() {
         let remedy = format!("add below [mysqld], and restart nothing: {}", missing_lines.join("; "));
         found.push(obstacle(format!("{node}: {option_file} lacks settings that a member needs"), remedy));
+    }
+    if let Some(unit) = &server.competing_unit {
+        let what = format!("{node}: mysqld belongs to {unit}, so the agent could not start it again");
+        let remedy = format!(
+            "run the agent as xenon.service, and see journalctl -u xenon-host; or stop {unit}, and the agent starts mysqld"
+        );
+        found.push(obstacle(what, remedy));
     }
     if !at_restart.is_empty() && server.renames_relay_logs {
         let what =

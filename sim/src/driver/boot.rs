@@ -105,6 +105,7 @@ impl World {
             seed: self.setup.seed ^ (at as u64) << 32 ^ number << 48,
             calendar: |unix_ms| unix_ms.to_string(),
             has_program: true,
+            is_server_held: false,
             notes: SavedState {
                 history: note(StateFile::RunHistory),
                 position: note(StateFile::Position),

@@ -5,6 +5,7 @@ use crate::io::Context;
 use anyhow::{Context as _, Result};
 use std::time::Duration;
 use xenon_api::{AdoptRequest, Reply, Response};
+use xenon_host::units::{is_server_unit, override_file, owning_service};
 use xenon_mysqld::Defaults;
 use xenon_options::{SETTINGS, Setting, Template};
 use xenon_plan::adoption::{Channel, LogPosition, ServerFacts};
@@ -15,10 +16,10 @@ use xenon_plan::observation::{ReceiverState, Replication};
 /// Stopping replication waits for the running transaction.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(90);
 
-pub(super) async fn answer(context: &Context, request: AdoptRequest) -> Reply {
+pub(super) async fn answer(context: &Context, pid: Option<i32>, request: AdoptRequest) -> Reply {
     let result = match request {
         AdoptRequest::Facts => {
-            Box::pin(facts(context)).await.map(|facts| Response::Adoption(Box::new(facts)))
+            Box::pin(facts(context, pid)).await.map(|facts| Response::Adoption(Box::new(facts)))
         }
         AdoptRequest::Change(change) => {
             let changed = async {
@@ -41,7 +42,7 @@ pub(super) async fn answer(context: &Context, request: AdoptRequest) -> Reply {
     )
 }
 
-async fn facts(context: &Context) -> Result<ServerFacts> {
+async fn facts(context: &Context, pid: Option<i32>) -> Result<ServerFacts> {
     let client = &context.mysql_client;
     let settings = client.settings(QUERY_TIMEOUT).await?;
     // The end of the log is read last, so that it is behind every transaction without a GTID that has ended.
@@ -52,6 +53,7 @@ async fn facts(context: &Context) -> Result<ServerFacts> {
     let user = &context.replication_user;
     let hosts =
         client.hosts_with_other_password(user, &context.replication_password(), QUERY_TIMEOUT).await?;
+    let can_restart = !context.config.mysql.monitor_disabled;
     let mut facts = ServerFacts {
         node: context.me.to_string(),
         server_uuid: server.server_uuid,
@@ -62,7 +64,8 @@ async fn facts(context: &Context) -> Result<ServerFacts> {
         channel: server.replication.map(|replication| channel_of(replication, applied)),
         executed: server.executed,
         option_file: options.defaults_file.display().to_string(),
-        can_restart: !context.config.mysql.monitor_disabled,
+        can_restart,
+        competing_unit: if can_restart { pid.and_then(competing_unit) } else { None },
         write_paths: paths.lasting.into_iter().chain(paths.passing).collect(),
         log_sessions: client.log_sessions(QUERY_TIMEOUT).await?,
         collision: Risk::of_collision("replication.user", user, &hosts),
@@ -93,6 +96,11 @@ async fn facts(context: &Context) -> Result<ServerFacts> {
         }
     }
     Ok(facts)
+}
+
+/// Returns the server's own unit, unless xenon-host.service has taken it over.
+fn competing_unit(pid: i32) -> Option<String> {
+    owning_service(pid).filter(|unit| is_server_unit(unit) && !override_file(unit).exists())
 }
 
 fn is_in_file(setting: &Setting, file: &Defaults) -> bool {

@@ -97,7 +97,10 @@ impl Admin {
                         }
                     }
                 }
-                Request::Adopt(step) => adoption::answer(&context, step).await,
+                Request::Adopt(step) => {
+                    let pid = known.status.mysqld.pid.and_then(|pid| i32::try_from(pid).ok());
+                    adoption::answer(&context, pid, step).await
+                }
                 Request::FormationFacts => formation::facts(&context, known).await,
                 other => {
                     let what = format!("{} is not an administrative request", other.name());

@@ -1,10 +1,11 @@
 //! Notices when a package upgrade has replaced the running server's files, and upgrades MariaDB's system tables.
-//! It also reads the variables that the server has persisted.
+//! It also reads the variables that the server has persisted, and has it reopen rotated logs.
 //!
 //! The agent takes these duties over from the server's own service. Like that service, it upgrades tables only after it has
 //! started the server itself.
 
 use super::Context;
+use super::log_rotation::LogFiles;
 use anyhow::{Context as _, Result};
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -16,7 +17,7 @@ use tokio::task::spawn_blocking;
 use xenon_api::{Code, EventKind, Severity, SystemTables, UpgradeFacts, Warning};
 use xenon_dialect::{Dialect, server_name};
 use xenon_mysql::link::text;
-use xenon_mysqld::{Defaults, MysqldOptions, has_old_system_tables, program_dialect, rejected_option};
+use xenon_mysqld::{accepts_native_passwords, has_old_system_tables, program_dialect, rejected_option};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const STARTUP_INTERVAL: Duration = Duration::from_secs(1);
@@ -110,7 +111,11 @@ async fn watch_process(context: &Context, pid: Option<i32>) {
             break server;
         }
     };
+    let mut logs = LogFiles::default();
     loop {
+        if let Err(error) = Box::pin(logs.reopen_moved(context, &server.data_dir)).await {
+            tracing::debug!(%error, "the server's logs are reopened at the next check");
+        }
         match compare(context, &server).await {
             Ok(comparison) if comparison.system_tables == SystemTables::Upgrading => {
                 Box::pin(upgrade_tables(context, &server)).await;
@@ -260,17 +265,4 @@ pub(crate) async fn facts(context: &Context, pid: Option<i32>) -> Result<Upgrade
         facts.locked_out = context.mysql_client.native_password_accounts(QUERY_TIMEOUT).await?;
     }
     Ok(facts)
-}
-
-/// Returns whether this server would load `mysql_native_password` with the node's options. Blocking.
-fn accepts_native_passwords(options: &MysqldOptions, server: &Dialect) -> std::io::Result<bool> {
-    const OPTION: &str = "mysql_native_password";
-    if server.has_native_password_by_default() {
-        return Ok(true);
-    }
-    let defaults = Defaults::of(options)?;
-    let is_off = defaults
-        .value(OPTION)
-        .is_some_and(|value| ["off", "0", "false"].contains(&&*value.to_ascii_lowercase()));
-    Ok(server.has_native_password() && defaults.has(OPTION) && !is_off)
 }

@@ -15,6 +15,7 @@ pub(crate) mod drain;
 pub(crate) mod duties;
 pub(crate) mod host;
 pub(crate) mod installation;
+mod log_rotation;
 mod losses;
 mod lost_replicas;
 mod marker;

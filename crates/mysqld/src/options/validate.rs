@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use xenon_dialect::{Dialect, without_credentials};
 
-use super::{name_and_value, print_defaults};
+use super::{Defaults, name_and_value, print_defaults};
 use crate::MysqldOptions;
 use crate::process::program::{PROGRAM_TIMEOUT, path_option};
 
@@ -40,6 +40,19 @@ pub async fn rejected_option(
     }
     let error = log.lines().find_map(|line| Some(line.split_once("[ERROR] ")?.1));
     Ok(Some(error.map_or_else(|| output.status.to_string(), without_credentials)))
+}
+
+/// Returns whether this server would load `mysql_native_password` with the node's options. Blocking.
+pub fn accepts_native_passwords(options: &MysqldOptions, server: &Dialect) -> io::Result<bool> {
+    const OPTION: &str = "mysql_native_password";
+    if server.has_native_password_by_default() {
+        return Ok(true);
+    }
+    let defaults = Defaults::of(options)?;
+    let is_off = defaults
+        .value(OPTION)
+        .is_some_and(|value| ["off", "0", "false"].contains(&&*value.to_ascii_lowercase()));
+    Ok(server.has_native_password() && defaults.has(OPTION) && !is_off)
 }
 
 /// The options go into a private file, because arguments would expose passwords. Blocking.

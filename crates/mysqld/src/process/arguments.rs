@@ -57,6 +57,10 @@ pub(super) fn forced_arguments(dialect: &Dialect, defaults: &Defaults) -> Vec<St
         // Group Replication starts by default, and makes its primary writable.
         "--loose-group-replication-start-on-boot=OFF".to_owned(),
     ];
+    // The hook of an interrupted package upgrade may have left this option, with which the server would exit at once.
+    if defaults.has("validate_config") && dialect.has_validate_config() {
+        arguments.push("--skip-validate-config".to_owned());
+    }
     // The old and new plugins are mutually exclusive, so skip one that the option file loads. If the file sets a
     // variable with an old name, the server starts only with the old plugin.
     for (side, old) in [(keywords.semi_sync_source, "master"), (keywords.semi_sync_replica, "slave")] {

@@ -246,7 +246,7 @@ impl Node {
             wish: Some(Box::new(wish(&config))),
             ..LocalView::default()
         };
-        let server = Server::new(now, &config, server, primary_of_term, &mut notes);
+        let server = Server::new(now, &config, server, primary_of_term, start.is_server_held, &mut notes);
         let (core, first) = Election::start(xenon_election::Start {
             id,
             record,

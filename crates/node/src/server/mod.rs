@@ -120,9 +120,10 @@ impl Server {
         config: &Config,
         state: Option<ServerState>,
         primary: bool,
+        is_held: bool,
         saved: &mut SavedState,
     ) -> Server {
-        let monitor = !config.mysql.monitor_disabled && !config.raft.witness;
+        let monitor = !config.mysql.monitor_disabled && !config.raft.witness && !is_held;
         Server {
             until: until::Until::new(saved.until.take(), state.as_ref()),
             local: Local::new(now, config.timers().probe_misses, monitor, state, primary),

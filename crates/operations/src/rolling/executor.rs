@@ -30,7 +30,7 @@ pub(super) struct Executor<'a, A> {
     unfit: Unfit,
     /// Nodes that are done.
     pub(super) done: Vec<String>,
-    is_upgrade: bool,
+    pub(super) is_upgrade: bool,
 }
 
 impl<'a, A: Agents> Executor<'a, A> {
@@ -76,7 +76,7 @@ impl<'a, A: Agents> Executor<'a, A> {
     }
 
     /// Returns the state in which the agent's upgrade has left the system tables.
-    async fn wait_for_system_tables(&mut self, node: &str) -> Outcome<SystemTables> {
+    pub(super) async fn wait_for_system_tables(&mut self, node: &str) -> Outcome<SystemTables> {
         let mut wait = self.restarter.wait();
         let obstacle = format!("{node} is still upgrading its system tables");
         loop {
@@ -107,7 +107,7 @@ impl<'a, A: Agents> Executor<'a, A> {
         Ok(())
     }
 
-    async fn switch_over(&mut self, from: &str) -> Outcome {
+    pub(super) async fn switch_over(&mut self, from: &str) -> Outcome {
         let term = status(self.agents, from).await?.view_id;
         let SwitchedOver { target, took } = switch_over(self.agents, from, term, None, self.wait).await?;
         self.agents.note(&format!("{target}: the primary in place of {from}, after {} ms", took.as_millis()));
@@ -138,7 +138,7 @@ impl<'a, A: Agents> Executor<'a, A> {
     }
 
     /// Waits until no blocker remains and the replicas have caught up.
-    async fn settle(&mut self, settling: Settling<'_>) -> Outcome {
+    pub(super) async fn settle(&mut self, settling: Settling<'_>) -> Outcome {
         let wait = self.restarter.wait();
         // The primary's executed GTID set, and when it was sampled.
         let mut goal: Option<(Instant, GtidSet)> = None;

@@ -3,6 +3,7 @@
 pub(crate) mod blocker;
 mod executor;
 pub(crate) mod order;
+pub mod package;
 mod plan;
 mod upgrade;
 pub(crate) mod versions;

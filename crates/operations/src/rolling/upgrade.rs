@@ -50,7 +50,7 @@ pub(super) async fn survey_site(
     choose(&servers, leader.sites.as_ref().map(|sites| sites.active.as_str()), site).map_err(failure)
 }
 
-fn failure(refused: Refused) -> Failure {
+pub(super) fn failure(refused: Refused) -> Failure {
     let failure = Failure::new(refused.what).hint(refused.hint);
     if refused.is_usage { failure.usage() } else { failure }
 }

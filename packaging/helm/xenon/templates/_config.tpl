@@ -140,6 +140,10 @@ client:
 [mysqld]
 datadir = /var/lib/mysql/data
 socket = /run/mysqld/mysqld.sock
+{{- /* MariaDB 10.11 defaults to latin1, and the image's own option files are not read. A collation implies its character set. */}}
+{{- if not (keys .Values.server.options | join " " | replace "-" "_" | regexMatch "(character_set|collation)_server") }}
+character_set_server = utf8mb4
+{{- end }}
 {{- if .Values.tls.serverSecret }}
 ssl_cert = /etc/xenon-secrets/server-tls/tls.crt
 ssl_key = /etc/xenon-secrets/server-tls/tls.key

@@ -19,6 +19,8 @@ pub(crate) struct Cluster {
     pub(crate) release: Release,
     pub(crate) hosts: Vec<Host>,
     pub(crate) administrator: Account,
+    /// The clients know the hosts up to this number. They lose seconds at each one that does not exist yet.
+    pub(crate) last_host: u8,
 }
 
 /// Returns the first command in a page of the manual that begins with these words.
@@ -51,7 +53,7 @@ impl Cluster {
 impl Deployment for Cluster {
     /// The clients use the client ports, and the servers themselves once the last agent is gone.
     fn client_addresses(&self) -> Vec<SocketAddr> {
-        let on_all = |port| (1..=5).map(move |number| Host(number).port(port));
+        let on_all = |port| (1..=self.last_host).map(move |number| Host(number).port(port));
         on_all(CLIENT_PORT).chain(on_all(MYSQL_PORT)).collect()
     }
 

@@ -30,7 +30,8 @@ pub(crate) async fn move_in_and_back(server: Server) -> Result<()> {
     tokio::try_join!(NODES[0].expect(&setup, 0, ""), NODES[1].expect(&setup, 0, ""))?;
     NODES[2].expect(&setup, 0, "all members import the source").await?;
     let administrator = administrator(NODES[0]).await?;
-    let cluster = Cluster { server, release: Release::First, hosts: NODES.to_vec(), administrator };
+    let cluster =
+        Cluster { server, release: Release::First, hosts: NODES.to_vec(), administrator, last_host: 3 };
     // The repeated command waits for the copies.
     NODES[0].expect("xenoncli import start --from old.cnf", 0, "").await?;
     let verify = async || NODES[1].expect("xenoncli import verify", 0, "").await;

@@ -3,10 +3,12 @@
 //! Each command is killed once and repeated. After each step, the data of every node must match the clients' journal, and
 //! mysqld must have shut down cleanly every time.
 
+mod adoption;
 mod cluster;
 mod host;
 mod import;
 mod operations;
+mod packages;
 mod server;
 mod setup;
 
@@ -29,6 +31,9 @@ struct Arguments {
     /// Import a fourth host's server, instead of taking the steps
     #[arg(long, conflicts_with = "steps")]
     import: bool,
+    /// Test the server's real package on hosts of this origin, instead of taking the steps
+    #[arg(long, value_name = "ORIGIN", conflicts_with_all = ["steps", "import"])]
+    packages: Option<packages::Origin>,
     /// The steps to take after the setup, in this order. The default is all of them
     steps: Vec<Step>,
 }
@@ -47,10 +52,13 @@ enum Step {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let Arguments { server, seed, import, mut steps } = Arguments::parse();
+    let Arguments { server, seed, import, packages, mut steps } = Arguments::parse();
     ensure!(std::env::var_os("HOSTS_DIR").is_some(), "run this with make test-hosts");
     if import {
         return Box::pin(import::move_in_and_back(server)).await;
+    }
+    if let Some(origin) = packages {
+        return Box::pin(packages::run(server, origin, seed)).await;
     }
     if steps.is_empty() {
         steps = Step::value_variants().to_vec();

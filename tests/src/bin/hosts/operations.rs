@@ -41,12 +41,17 @@ pub(crate) async fn upgrade_minor(cluster: &mut Cluster) -> Result<()> {
     let first = cluster.hosts[0];
     first.expect(&upgrade, 0, "all servers run the installed version").await?;
     install(cluster, Release::Minor, &cluster.hosts).await?;
+    cluster.release = Release::Minor;
+    if cluster.server == Server::Mariadb {
+        // apt has restarted the servers.
+        first.expect("xenoncli status -o json | grep -c restart-pending || true", 0, "0").await?;
+        return cluster.wait_until_healthy().await;
+    }
     let is_reported = async || first.run("xenoncli status -o json | grep restart-pending").await;
     cluster.eventually(SETTLES, "the status reports the replaced files", is_reported).await?;
     first.expect("xenoncli status --check", 5, "xenoncli rolling upgrade").await?;
     first.interrupt(&upgrade, "mysqld restarts").await?;
     first.expect(&upgrade, 0, "all servers run the installed version").await?;
-    cluster.release = Release::Minor;
     cluster.wait_until_healthy().await
 }
 

@@ -51,7 +51,8 @@ pub(crate) async fn form_cluster(server: Server) -> Result<Cluster> {
     DB3.expect(&format!("{setup} --open-firewall"), 0, "the cluster is ready").await?;
 
     let administrator = administrator(DB1).await?;
-    let cluster = Cluster { server, release: Release::First, hosts: vec![DB1, DB2, DB3], administrator };
+    let cluster =
+        Cluster { server, release: Release::First, hosts: vec![DB1, DB2, DB3], administrator, last_host: 5 };
     cluster.wait_until_healthy().await?;
     DB1.expect("ls /var/lib/mysql.before-xenon", 0, "ibdata1").await?;
     DB1.expect(

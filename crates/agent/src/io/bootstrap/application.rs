@@ -14,6 +14,7 @@ use xenon_dialect::script::statements;
 use xenon_mysql::link::{Purpose, until};
 use xenon_mysql::literal::{identifier, quoted};
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
+use xenon_mysqld::Defaults;
 
 /// This file in the state directory holds the reason why the work is unfinished.
 const STATE_FILE: &str = "init-sql.unfinished";
@@ -57,7 +58,8 @@ pub(super) async fn create(context: &Context) -> Result<()> {
         return Ok(());
     }
     let bootstrap = config.bootstrap.clone();
-    let scripts = spawn_blocking(move || scripts(&bootstrap)).await??;
+    let options = context.mysqld_options(None);
+    let scripts = spawn_blocking(move || scripts(&bootstrap, &Defaults::of(&options)?)).await??;
     context.bootstrap.runs_scripts.send_replace(true);
     let outcome = run_once(context, &config, &scripts).await;
     context.bootstrap.runs_scripts.send_replace(false);
@@ -115,11 +117,14 @@ async fn run(client: &MysqlClient, scripts: &[Script]) -> Result<()> {
 }
 
 /// Reads all files before any statement runs. Blocking.
-fn scripts(bootstrap: &Bootstrap) -> Result<Vec<Script>> {
+fn scripts(bootstrap: &Bootstrap, defaults: &Defaults) -> Result<Vec<Script>> {
     let mut scripts = Vec::new();
     let mut selection = String::new();
     if let Some(database) = &bootstrap.database {
-        let text = format!("CREATE DATABASE {}", identifier(database));
+        // MySQL 5.7 and MariaDB 10.11 default to latin1.
+        let is_chosen = defaults.has("character_set_server") || defaults.has("collation_server");
+        let character_set = if is_chosen { "" } else { " CHARACTER SET utf8mb4" };
+        let text = format!("CREATE DATABASE {}{character_set}", identifier(database));
         scripts.push(Script { name: "bootstrap.database".to_owned(), text });
         selection = format!("USE {};", identifier(database));
         if let Some((user, file)) = bootstrap.user.as_ref().zip(bootstrap.passwd_file.as_ref()) {

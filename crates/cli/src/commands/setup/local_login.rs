@@ -5,7 +5,6 @@
 use super::files::{self, OPTION_FILE};
 use super::system::Owner;
 use crate::failure::Outcome;
-use crate::output::note;
 use anyhow::Context;
 use std::path::Path;
 use xenon_config::Config;
@@ -13,6 +12,11 @@ use xenon_config::Config;
 pub(crate) const LOCAL_LOGIN: &str = "/etc/mysql/xenon-local.cnf";
 const PACKAGE_LOGIN: &str = "/etc/mysql/debian.cnf";
 const FORMER_PACKAGE_LOGIN: &str = "/etc/mysql/debian.cnf.before-xenon";
+/// Debian's MySQL package overwrites this file unless it has that section. Through a link, it would overwrite the login.
+const PACKAGE_LOGIN_TEXT: &str = "# Xenon wrote this file, for the package's tools.\n\
+     !include /etc/mysql/xenon-local.cnf\n[mysql_upgrade]\n";
+/// The first line that the package writes.
+const PACKAGE_HEADER: &str = "# Automatically generated for Debian scripts";
 
 /// Adds what is missing, also on a host that an earlier version has set up.
 pub(super) fn install(config: &Config) -> Outcome {
@@ -28,20 +32,22 @@ pub(super) fn install(config: &Config) -> Outcome {
         password.expose().replace('\\', "\\\\").replace('"', "\\\""),
         socket.display(),
     );
-    if !Path::new(LOCAL_LOGIN).exists() {
+    // The package may have written through the link of an earlier version.
+    if std::fs::read_to_string(LOCAL_LOGIN).map_or(true, |text| text.starts_with(PACKAGE_HEADER)) {
         files::install(LOCAL_LOGIN, &login, Owner::ROOT, 0o600)?;
     }
-    let link = || -> std::io::Result<()> {
-        if Path::new(PACKAGE_LOGIN).symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
-            std::fs::rename(PACKAGE_LOGIN, FORMER_PACKAGE_LOGIN)?;
-        }
-        if Path::new(FORMER_PACKAGE_LOGIN).exists() && !Path::new(PACKAGE_LOGIN).is_symlink() {
-            std::os::unix::fs::symlink(LOCAL_LOGIN, PACKAGE_LOGIN)?;
-            note(&format!("linked {PACKAGE_LOGIN} to {LOCAL_LOGIN}, for log rotation"));
-        }
-        Ok(())
-    };
-    Ok(link().with_context(|| format!("cannot replace {PACKAGE_LOGIN}"))?)
+    let package_login = Path::new(PACKAGE_LOGIN);
+    if std::fs::read(package_login).is_ok_and(|text| text == PACKAGE_LOGIN_TEXT.as_bytes()) {
+        return Ok(());
+    }
+    if package_login.symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
+        std::fs::rename(package_login, FORMER_PACKAGE_LOGIN)
+            .with_context(|| format!("cannot replace {PACKAGE_LOGIN}"))?;
+    }
+    if Path::new(FORMER_PACKAGE_LOGIN).exists() {
+        files::install(PACKAGE_LOGIN, PACKAGE_LOGIN_TEXT, Owner::ROOT, 0o600)?;
+    }
+    Ok(())
 }
 
 /// Gives the package its own login back.

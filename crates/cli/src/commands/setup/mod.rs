@@ -3,15 +3,19 @@
 //! All checks precede the first change. xenon.json is written last, so an interrupted setup starts over, and a host
 //! that has the file never has its data directory touched.
 
+mod apparmor;
 mod data_dir;
 pub(super) mod files;
 pub(super) mod local_login;
 mod members;
+mod package_hooks;
+mod packages;
 mod progress;
 mod server;
 mod source;
 mod standalone;
 mod system;
+mod take_over;
 pub(crate) mod uninstall;
 
 use crate::access::{self, Access};
@@ -73,6 +77,32 @@ pub(crate) struct SetupArguments {
     /// How long to wait for the server and, once all members run, for the cluster.
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = crate::arguments::time::timeout)]
     wait: u32,
+}
+
+/// The steps that the package's units and hooks run as root.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum HostHook {
+    /// Take mysqld over from its own unit.
+    #[command(after_help = "Example:\n  xenoncli host-hook take-over")]
+    TakeOver,
+    /// Stop mysqld if its package is among the files on standard input.
+    #[command(after_help = "Example:\n  xenoncli host-hook before-packages")]
+    BeforePackages {
+        /// Take the files from the arguments of this dpkg process instead.
+        #[arg(long, value_name = "PID")]
+        dpkg: Option<u32>,
+    },
+    /// Start mysqld again.
+    #[command(after_help = "Example:\n  xenoncli host-hook after-packages")]
+    AfterPackages,
+}
+
+pub(crate) async fn run_hook(hook: HostHook) -> Outcome {
+    match hook {
+        HostHook::TakeOver => Box::pin(take_over::run_for_agent()).await,
+        HostHook::BeforePackages { dpkg } => Box::pin(package_hooks::before(dpkg)).await,
+        HostHook::AfterPackages => Box::pin(package_hooks::after()).await,
+    }
 }
 
 pub(crate) async fn run(arguments: SetupArguments, access: &Access, output: Output) -> Outcome {
@@ -175,6 +205,7 @@ async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     note(&format!("setting up {own} with the server in {}", server.basedir.display()));
 
     for unit in &units {
+        take_over::inherit_limits(&unit.name).await?;
         unit.retire().await?;
     }
     // A client may have created a database before the server stopped.
@@ -184,7 +215,7 @@ async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     }
     owner.take_dir(&server.data_dir, 0o750)?;
     owner.take_dir(Path::new(STATE_DIR), 0o700)?;
-    system::extend_apparmor_profile().await?;
+    apparmor::extend_profile(&server.data_dir, &server.defaults).await?;
     // An earlier setup may have derived its password from another secret.
     xenon_host::remove_if_exists(Path::new(local_login::LOCAL_LOGIN))?;
     files.write(owner)

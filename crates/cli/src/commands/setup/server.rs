@@ -21,9 +21,10 @@ pub(super) struct Server {
     pub(super) socket: PathBuf,
     pub(super) port: u16,
     defaults_file: Option<PathBuf>,
-    defaults: Defaults,
+    pub(super) defaults: Defaults,
     pub(super) dialect: Dialect,
-    program: PathBuf,
+    /// The program's options with their default values.
+    built_in: BTreeMap<String, String>,
 }
 
 impl Server {
@@ -51,28 +52,36 @@ impl Server {
                     .hint("write the full path into the option file")),
             };
         let basedir = std::path::absolute(basedir)?;
+        let built_in = built_in_options(&program).await.context("the server cannot be used")?;
+        // The built-in paths of an archive are those of the machine that has built it.
+        let of_package = |name: &str| {
+            let path = built_in.get(name).filter(|_| basedir == Path::new("/usr"))?;
+            Some(Path::new(path).components().collect::<PathBuf>())
+        };
+        let data_dir = of_package("datadir").unwrap_or_else(|| default_data_dir(&basedir));
+        let socket = of_package("socket").unwrap_or_else(|| "/run/mysqld/mysqld.sock".into());
         Ok(Self {
-            data_dir: path("datadir", &default_data_dir(&basedir))?,
+            data_dir: path("datadir", &data_dir)?,
             basedir,
-            socket: path("socket", Path::new("/run/mysqld/mysqld.sock"))?,
+            socket: path("socket", &socket)?,
+            built_in,
             port: defaults.value("port").and_then(|port| port.parse().ok()).unwrap_or(3306),
             dialect,
-            program,
             defaults_file,
             defaults,
         })
     }
 
     /// Returns the values with which the agent would start the server.
-    pub(super) async fn variables(&self) -> Outcome<BTreeMap<String, String>> {
-        let mut variables = built_in_options(&self.program).await.context("the server cannot be used")?;
+    pub(super) fn variables(&self) -> BTreeMap<String, String> {
+        let mut variables = self.built_in.clone();
         for setting in xenon_options::option_file(Template::of(&self.dialect)) {
             variables.insert(setting.name.to_owned(), setting.value.to_owned());
         }
         for (name, value) in variables.iter_mut().filter(|(name, _)| self.defaults.has(name)) {
             *value = self.defaults.value(name).unwrap_or("ON").to_owned();
         }
-        Ok(variables)
+        variables
     }
 
     /// Fails if the server has logs or tablespaces outside its data directory. A new server would take them for its own.
@@ -102,8 +111,8 @@ impl Server {
     }
 
     /// Returns an option file that includes the distribution's, overrides what a cluster cannot work with, and adds sizes for
-    /// this host.
-    pub(super) fn option_file(&self) -> String {
+    /// this host. Imported data keeps the character set of its source.
+    pub(super) fn option_file(&self, is_import: bool) -> String {
         let quoted = |path: &Path| format!("\"{}\"", path.display());
         let mut options = vec![
             ("datadir", quoted(&self.data_dir)),
@@ -112,6 +121,12 @@ impl Server {
         ];
         if self.defaults.has("skip_networking") {
             options.push(("skip_networking", "OFF".to_owned()));
+        }
+        let has_character_set =
+            ["character_set_server", "collation_server"].iter().any(|name| self.defaults.has(name));
+        let is_unicode = self.built_in.get("character_set_server").is_some_and(|name| name == "utf8mb4");
+        if !is_import && !has_character_set && !is_unicode {
+            options.push(("character_set_server", "utf8mb4".to_owned()));
         }
         // Hosts that were installed alike have the same ID.
         if self.defaults.has("server_id") {

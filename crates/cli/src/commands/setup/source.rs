@@ -51,12 +51,12 @@ impl Source {
             ))
             .hint("install a server of that family on this host"));
         }
-        Ok(Self { login: text, options: options_for(server, &facts).await? })
+        Ok(Self { login: text, options: options_for(server, &facts) })
     }
 }
 
-async fn options_for(server: &Server, source: &ImportFacts) -> Outcome<String> {
-    let variables = server.variables().await?;
+fn options_for(server: &Server, source: &ImportFacts) -> String {
+    let variables = server.variables();
     let zone = TimeZone::system();
     let times = zone_samples().filter_map(|time| Timestamp::from_second(time).ok());
     let zone_offsets: Vec<i32> = times.map(|time| zone.to_offset(time).seconds()).collect();
@@ -66,5 +66,5 @@ async fn options_for(server: &Server, source: &ImportFacts) -> Outcome<String> {
         note(&printable(&format!("as on the source: {line}")));
         options += &format!("{line}\n");
     }
-    Ok(options)
+    options
 }

@@ -1,10 +1,8 @@
-//! Works with the host's own programs: systemd, the user database, AppArmor and the firewall.
+//! Works with the host's own programs: systemd, the user database and the firewall.
 
-use super::STATE_DIR;
 use crate::failure::{Failure, Outcome};
 use crate::output::note;
 use anyhow::{Context, Result, ensure};
-use std::io::Write;
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -13,7 +11,7 @@ use std::time::Duration;
 
 /// The slowest command stops a server, for which its unit allows 900 s.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(960);
-const AGENT_UNIT: &str = "xenon.service";
+pub(super) const AGENT_UNIT: &str = "xenon.service";
 /// Stopping this unit stops the agent, and then shuts mysqld down.
 const SHUTDOWN_UNIT: &str = "xenon-mysqld.service";
 /// Sockets come first, because they would start the service again.
@@ -21,7 +19,7 @@ const SERVER_UNITS: [&str; 5] =
     ["mariadb.socket", "mariadb-extra.socket", "mariadb.service", "mysql.service", "mysqld.service"];
 
 /// Runs a program, and returns its standard output.
-async fn run(program: &str, arguments: &[&str]) -> Result<String> {
+pub(super) async fn run(program: &str, arguments: &[&str]) -> Result<String> {
     let line = format!("{program} {}", arguments.join(" "));
     let mut command = tokio::process::Command::new(program);
     let output = command.args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
@@ -108,6 +106,7 @@ impl Unit {
 
 /// Unmasks the units of the server's package, and starts its service. Returns the name of that service, if there is one.
 pub(super) async fn reinstate_server() -> Result<Option<String>> {
+    super::take_over::release_units().await?;
     for name in SERVER_UNITS {
         run("systemctl", &["unmask", name]).await?;
     }
@@ -165,31 +164,6 @@ pub(super) async fn start_agent() -> Outcome {
         Failure::from(error).hint("find the cause with `journalctl -u xenon`, and repeat this command")
     })?;
     note(&format!("{AGENT_UNIT} is enabled and running"));
-    Ok(())
-}
-
-/// Lets a confined mysqld write to the agent's directory, as rebuilds and backups require.
-pub(super) async fn extend_apparmor_profile() -> Result<()> {
-    for program in ["usr.sbin.mysqld", "usr.sbin.mariadbd", "mariadbd"] {
-        let (profile, local) =
-            (format!("/etc/apparmor.d/{program}"), format!("/etc/apparmor.d/local/{program}"));
-        let contains =
-            |path: &str, text: &str| std::fs::read_to_string(path).is_ok_and(|all| all.contains(text));
-        if !contains(&profile, &format!("<local/{program}>")) {
-            continue;
-        }
-        let rule = format!("{STATE_DIR}/** rwk,");
-        if !contains(&local, &rule) {
-            let file = std::fs::File::options().create(true).append(true).open(&local);
-            file.and_then(|mut file| writeln!(file, "\n{rule}"))
-                .with_context(|| format!("cannot write {local}"))?;
-            note(&format!("allowed {STATE_DIR} in {local}"));
-        }
-        // Packages install the profile even where the kernel has no AppArmor.
-        if let Err(error) = run("apparmor_parser", &["-r", &profile]).await {
-            note(&format!("xenoncli: warning: {error:#}"));
-        }
-    }
     Ok(())
 }
 

@@ -138,7 +138,7 @@ async fn leave(wait: Duration) -> Outcome<Mode> {
 }
 
 /// Returns a client with the agent's account. During a rotation, the server may have an earlier password.
-fn client(config: &Config) -> MysqlClient {
+pub(super) fn client(config: &Config) -> MysqlClient {
     let client = MysqlClient::new(MysqlClientOptions {
         host: config.mysql.host.clone(),
         port: config.mysql.port,
