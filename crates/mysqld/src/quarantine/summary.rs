@@ -164,7 +164,7 @@ fn commands(summary: &QuarantineSummary) -> String {
         }
     };
     format!(
-        "To read them, in this directory (nothing is changed by that):\n\n    {read}\n\n\
+        "To read them, run this in this directory, or in a copy of it on a host that has the program:\n\n    {read}\n\n\
          To write all of them again, on the present primary and under new GTIDs, if that is what you want:\n\n    {write}"
     )
 }
