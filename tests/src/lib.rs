@@ -24,6 +24,7 @@ pub mod sites;
 mod status;
 mod unreplicated;
 pub mod workload;
+mod xtrabackup;
 
 pub use cli::{spawn_xenoncli, xenoncli};
 pub use four_positions::FourPositions;
@@ -37,6 +38,7 @@ pub use rebuild::{REBUILT, skip_without_pause_support};
 pub use releases::earlier_release;
 pub use reports::{last_report, wait_for_report};
 pub use unreplicated::{Crash, End};
+pub use xtrabackup::{StandIn, options_with_xtrabackup, real_xtrabackup, use_xtrabackup};
 
 use anyhow::{Context, Result, anyhow, bail};
 use std::path::Path;

@@ -45,7 +45,8 @@ pub fn options_of(flavor: Flavor, nodes: usize) -> Result<Options> {
     Ok(options)
 }
 
-/// Returns the options of a cluster of one MySQL release, such as `5.7.20`, which `scripts/mysql older` provides.
+/// Returns the options of a cluster of one MySQL release, such as `5.7.20`, which `scripts/mysql older` provides. MySQL 5.7
+/// gets the real XtraBackup if `XTRABACKUP_BINDIR` names it.
 ///
 /// Ends the test as skipped if the release cannot be fetched.
 ///
@@ -53,7 +54,13 @@ pub fn options_of(flavor: Flavor, nodes: usize) -> Result<Options> {
 /// The server does not run, or our programs are not built.
 pub fn options_of_release(version: &str, nodes: usize) -> Result<Options> {
     let base = Installation::at(&xenon_skip::require(&format!("mysql-{version}")))?;
-    Ok(Options::new(nodes, base, Executables::find()?))
+    let mut options = Options::new(nodes, base, Executables::find()?);
+    if version.starts_with("5.7")
+        && let Some(bindir) = crate::real_xtrabackup()
+    {
+        crate::use_xtrabackup(&mut options, bindir);
+    }
+    Ok(options)
 }
 
 /// Sets an election timeout of three seconds, so that restarting or suspending an agent causes no election.

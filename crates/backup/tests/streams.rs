@@ -36,6 +36,7 @@ impl TimeoutNow {
         std::fs::create_dir_all(source.join("app")).unwrap();
         std::fs::write(source.join("ibdata1"), vec![7; 3_000_000]).unwrap();
         std::fs::write(source.join("app/t.ibd"), "rows").unwrap();
+        std::fs::write(source.join("xtrabackup_logfile"), "").unwrap();
         std::fs::write(dir.path().join("my.cnf"), "[mysqld]\n").unwrap();
         std::fs::create_dir(dir.path().join("meta")).unwrap();
         std::fs::create_dir(dir.path().join("work")).unwrap();
@@ -141,6 +142,18 @@ async fn a_stream_arrives_and_no_password_shows() {
     }
     assert!(calls.contains("login-file=hidden"), "{calls}");
     campaign.all_gone().await;
+}
+
+#[tokio::test]
+async fn the_tool_may_open_more_files_than_the_agent() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let campaign = TimeoutNow::new("old").await;
+    for table in 0..1100 {
+        std::fs::write(campaign.at(&format!("source/app/t{table}.ibd")), "").unwrap();
+    }
+    setrlimit(Resource::Nofile, Rlimit { current: Some(1024), ..getrlimit(Resource::Nofile) }).unwrap();
+    campaign.taken(&campaign.given().await.unwrap()).await.unwrap();
+    assert!(campaign.at("work/data/app/t1099.ibd").exists());
 }
 
 #[tokio::test]

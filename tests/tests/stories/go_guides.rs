@@ -45,6 +45,11 @@ fn delete_data(story: &Story, node: usize) -> Result<()> {
 async fn rebuild(story: &Story, node: usize) -> Result<()> {
     let output = story.xenoncli(node, &["mysql", "rebuildme"]).await?;
     ensure!(output.status.success(), "rebuildme failed\n{}", story.cluster.diagnostics().await);
+    let status = story.cluster.status(node).await?;
+    if xenon_tests::real_xtrabackup().is_some() && status.mysql.version.starts_with("5.7") {
+        let mut lines = status.job.iter().flat_map(|job| &job.lines);
+        ensure!(lines.any(|line| line.contains("a stream of xtrabackup 2.4")), "{:#?}", status.job);
+    }
     Ok(())
 }
 

@@ -118,9 +118,15 @@ async fn nightly_copies_mysql_with_myisam_tables() -> Result<()> {
     rebuilds_backs_up_and_restores(options_of(Flavor::MySql, 2)?).await
 }
 
+fn without_xtrabackup(nodes: usize) -> Result<Options> {
+    let mut options = options_of_release("5.7.20", nodes)?;
+    options.agent_keys.retain(|(_, key, _)| key != "xtrabackup-bindir");
+    Ok(options)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_copies_mysql_5_7_without_xtrabackup() -> Result<()> {
-    let options = options_of_release("5.7.20", 2)?;
+    let options = without_xtrabackup(2)?;
     rebuilds_backs_up_and_restores(options).await
 }
 
@@ -166,7 +172,7 @@ async fn nightly_copies_mariadb_with_a_name_that_its_backup_tool_cannot_lock() -
 /// The primary's commits wait for the node that is being rebuilt, so there is no moment between two commits.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_copies_a_primary_whose_commits_wait() -> Result<()> {
-    let options = options_of_release("5.7.20", 3)?;
+    let options = without_xtrabackup(3)?;
     let (story, primary) = Story::begin_with(options, COMES_UP).await?;
     let (empty, lost) = ((primary + 1) % 3, (primary + 2) % 3);
     story.cluster.kill_node(empty)?;

@@ -4,8 +4,7 @@ use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use xenon_testkit::Options;
-use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options_with_xtrabackup};
 
 fn skipped() -> bool {
     let skipped = std::fs::File::options().write(true).open("/dev/loop-control").is_err();
@@ -156,16 +155,7 @@ async fn nightly_rebuilds_in_place_from_stream() -> Result<()> {
     if skipped() {
         return Ok(());
     }
-    let tools = tempfile::Builder::new().prefix("xenon-tools-").tempdir()?;
-    let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("tools");
-    for name in ["xtrabackup", "xbstream"] {
-        std::os::unix::fs::symlink(from.join(name), tools.path().join(name))?;
-    }
-    let base = std::path::PathBuf::from(std::env::var_os("MYSQL_BASEDIR").context("MYSQL_BASEDIR")?);
-    std::os::unix::fs::symlink(base.join("bin/mysql"), tools.path().join("mysql"))?;
-    let mut options: Options = options(3)?;
-    let bindir = tools.path().to_string_lossy().into_owned();
-    options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), bindir.into()));
+    let (options, _stand_in) = options_with_xtrabackup(3)?;
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     let node = (leader + 1) % 3;
     move_to_own_disk(&story, node).await?;

@@ -2,71 +2,21 @@
 //! servers are real.
 
 use anyhow::{Context, Result, ensure};
-use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use xenon_api::{CopyMethod, JobPhase, JobState, JobStatus, RebuildOptions, Request};
 use xenon_election::Rejoin;
 use xenon_testkit::{Damage, Direction, Fault, Options, Reach, Volume};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, Story, on_hosts_with, options};
+use xenon_tests::{
+    COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, StandIn, Story, on_hosts_with, options, use_xtrabackup,
+};
 
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// The stand-ins' directory, the same for all nodes.
-struct Tools(tempfile::TempDir);
-
-impl Tools {
-    fn empty() -> Result<Self> {
-        Ok(Self(tempfile::Builder::new().prefix("xenon-tools-").tempdir()?))
-    }
-
-    fn install(&self) -> Result<()> {
-        let from = Path::new(env!("CARGO_MANIFEST_DIR")).join("tools");
-        for name in ["xtrabackup", "xbstream"] {
-            symlink(from.join(name), self.0.path().join(name))?;
-        }
-        let base = PathBuf::from(std::env::var_os("MYSQL_BASEDIR").context("MYSQL_BASEDIR")?);
-        symlink(base.join("bin/mysql"), self.0.path().join("mysql"))?;
-        Ok(())
-    }
-
-    fn dir(&self) -> String {
-        self.0.path().to_string_lossy().into_owned()
-    }
-
-    fn mode(&self, words: &str) -> Result<()> {
-        Ok(std::fs::write(self.0.path().join("mode"), words)?)
-    }
-
-    fn calls(&self) -> String {
-        std::fs::read_to_string(self.0.path().join("calls")).unwrap_or_default()
-    }
-
-    /// Programs of a stream that live, on any host of this machine that works for this test.
-    fn running(&self) -> usize {
-        let ours = self.dir();
-        let is_ours = |entry: &std::fs::DirEntry| {
-            let command = text(&std::fs::read(entry.path().join("cmdline")).unwrap_or_default());
-            command.contains(&format!("{ours}/xtrabackup")) || command.contains(&format!("{ours}/xbstream"))
-        };
-        std::fs::read_dir("/proc").map_or(0, |all| all.flatten().filter(is_ours).count())
-    }
-
-    async fn all_gone(&self, bound: Duration) -> Result<()> {
-        let began = Instant::now();
-        while self.running() > 0 {
-            ensure!(began.elapsed() < bound, "{} programs of the stream live on", self.running());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        Ok(())
-    }
-}
-
-async fn begin(tools: &Tools) -> Result<(Story, usize)> {
+async fn begin(tools: &StandIn) -> Result<(Story, usize)> {
     let mut options = options(3)?;
-    options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), tools.dir().into()));
+    use_xtrabackup(&mut options, tools.dir());
     let (story, leader) = Story::begin_with(options, COMES_UP).await?;
     story.rejoin(Rejoin::Ask).await?;
     Ok((story, leader))
@@ -100,7 +50,7 @@ async fn uuid(story: &Story, node: usize) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rebuilds_with_xtrabackup() -> Result<()> {
-    let tools = Tools::empty()?;
+    let tools = StandIn::empty()?;
     let (story, leader) = begin(&tools).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
     let here = story.cluster.node(node)?;
@@ -178,7 +128,7 @@ async fn rebuilds_with_xtrabackup() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_failed_or_cancelled_stream_keeps_data() -> Result<()> {
-    let tools = Tools::empty()?;
+    let tools = StandIn::empty()?;
     tools.install()?;
     let (story, leader) = begin(&tools).await?;
     let node = (leader + 1) % 3;
@@ -210,7 +160,7 @@ async fn nightly_failed_or_cancelled_stream_keeps_data() -> Result<()> {
 
 /// Each of these modes of the tools fails a try with these words, and touches nothing; then one goes well.
 async fn each_fails(modes: &[(&str, &str)]) -> Result<()> {
-    let tools = Tools::empty()?;
+    let tools = StandIn::empty()?;
     tools.install()?;
     let (story, leader) = begin(&tools).await?;
     let node = (leader + 1) % 3;
@@ -256,7 +206,7 @@ async fn nightly_stalled_tool_times_out() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_survives_crash_of_either_agent() -> Result<()> {
-    let tools = Tools::empty()?;
+    let tools = StandIn::empty()?;
     tools.install()?;
     let (story, leader) = begin(&tools).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -287,7 +237,7 @@ async fn nightly_survives_crash_of_either_agent() -> Result<()> {
 /// The stream has ended, and the tool applies the copy's own log to it: nobody else is needed for that.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_survives_faults_during_prepare() -> Result<()> {
-    let tools = Tools::empty()?;
+    let tools = StandIn::empty()?;
     tools.install()?;
     let (story, leader) = begin(&tools).await?;
     let (node, donor) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -332,13 +282,11 @@ async fn nightly_survives_faults_during_prepare() -> Result<()> {
 /// For longer than a side may be silent: both give up, and the next try goes through.
 #[test]
 fn nightly_retries_after_partition() -> Result<()> {
-    let tools = Tools::empty()?;
+    let tools = StandIn::empty()?;
     tools.install()?;
     tools.mode("slow")?;
     let dir = tools.dir();
-    let change = |options: &mut Options| {
-        options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), dir.into()));
-    };
+    let change = |options: &mut Options| use_xtrabackup(options, dir);
     on_hosts_with(3, change, async |mut story, leader| {
         story.rejoin(Rejoin::Ask).await?;
         let node = (leader + 1) % 3;
@@ -362,12 +310,12 @@ async fn nightly_recovers_from_full_disk() -> Result<()> {
         xenon_skip::unsupported("separate disks need root and loop devices");
         return Ok(());
     }
-    let tools = Tools::empty()?;
+    let tools = StandIn::empty()?;
     tools.install()?;
     tools.mode("slow")?;
     let mut options = options(3)?;
     options.disks = vec![Volume::Data];
-    options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), tools.dir().into()));
+    use_xtrabackup(&mut options, tools.dir());
     let (mut story, leader) = Story::begin_with(options, COMES_UP).await?;
     story.rejoin(Rejoin::Ask).await?;
     let node = (leader + 1) % 3;

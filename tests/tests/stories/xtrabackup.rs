@@ -1,4 +1,4 @@
-//! W4: the real XtraBackup 2.4 with MySQL 5.7. No package source of the tests has it, so `XTRABACKUP_BINDIR` must name it.
+//! W4: what XtraBackup does to its donor and its copy. With `XTRABACKUP_BINDIR`, the real 2.4 runs with MySQL 5.7.
 
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
@@ -6,19 +6,16 @@ use xenon_api::{JobStatus, RebuildOptions};
 use xenon_backup::Manifest;
 use xenon_election::Rejoin;
 use xenon_testkit::{LocalCluster, Signal, Sql};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of_release, strike};
+use xenon_tests::{
+    COMES_UP, HEALS, REBUILT, StandIn, Story, options_with_xtrabackup, real_xtrabackup, strike,
+};
 
-const BY_TOOL: &str = "a stream of xtrabackup 2.4";
+const BY_TOOL: &str = "a stream of xtrabackup";
 const BY_LOGICAL_COPY: &str = "a logical copy";
 
-/// Starts three nodes under writes. Returns `None` without the tool.
-async fn begin(option_lines: &str) -> Result<Option<(Story, usize)>> {
-    let Ok(bindir) = std::env::var("XTRABACKUP_BINDIR") else {
-        xenon_skip::unsupported("XTRABACKUP_BINDIR does not name a directory with XtraBackup 2.4");
-        return Ok(None);
-    };
-    let mut options = options_of_release("5.7.20", 3)?;
-    options.agent_keys.push(("backup".to_owned(), "xtrabackup-bindir".to_owned(), bindir.into()));
+/// Starts three nodes under writes.
+async fn begin(option_lines: &str) -> Result<(Story, usize, Option<StandIn>)> {
+    let (options, stand_in) = options_with_xtrabackup(3)?;
     let cluster = LocalCluster::create(options)?;
     for node in cluster.nodes() {
         let text = std::fs::read_to_string(node.defaults_file())?;
@@ -27,7 +24,13 @@ async fn begin(option_lines: &str) -> Result<Option<(Story, usize)>> {
     let primary = cluster.serve(COMES_UP).await?;
     let story = Story::of(cluster).await?;
     story.rejoin(Rejoin::Ask).await?;
-    Ok(Some((story, primary)))
+    // CLONE would leave this table out, so the agents choose the tool on every series.
+    let create = "CREATE TABLE app.old_engine (id INT PRIMARY KEY) ENGINE = MyISAM";
+    story.run_on(primary, &format!("{create}; INSERT INTO app.old_engine VALUES (1)")).await?;
+    for node in 0..3 {
+        story.wait_for_count(node, "app.old_engine", 1).await?;
+    }
+    Ok((story, primary, stand_in))
 }
 
 async fn rebuild(story: &Story, node: usize, donor: usize, throttle_mib_s: Option<u32>) -> Result<JobStatus> {
@@ -35,6 +38,7 @@ async fn rebuild(story: &Story, node: usize, donor: usize, throttle_mib_s: Optio
     story.request_rebuild(node, RebuildOptions { from, throttle_mib_s, ..RebuildOptions::default() }).await?;
     let job = story.rebuilt(node, REBUILT).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
+    story.wait_for_count(node, "app.old_engine", 1).await?;
     Ok(job)
 }
 
@@ -60,7 +64,7 @@ async fn app(story: &Story, node: usize) -> Result<Sql> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_prepared_branch_survives_copies_and_a_failover() -> Result<()> {
-    let Some((story, primary)) = begin("").await? else { return Ok(()) };
+    let (story, primary, _stand_in) = begin("").await?;
     let replicas = [(primary + 1) % 3, (primary + 2) % 3];
     let mut client = app(&story, primary).await?;
     client.run("CREATE TABLE app.xa (id INT PRIMARY KEY)", HEALS).await?;
@@ -89,7 +93,11 @@ async fn nightly_a_prepared_branch_survives_copies_and_a_failover() -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_busy_xa_workload_is_copied_logically() -> Result<()> {
-    let Some((story, primary)) = begin("").await? else { return Ok(()) };
+    if real_xtrabackup().is_none() {
+        xenon_skip::unsupported("only XtraBackup 2.4 has this fault, and XTRABACKUP_BINDIR does not name it");
+        return Ok(());
+    }
+    let (story, primary, _stand_in) = begin("").await?;
     let mut client = app(&story, primary).await?;
     client.run("CREATE TABLE app.xa (id INT PRIMARY KEY)", HEALS).await?;
     let workload = async {
@@ -112,7 +120,7 @@ async fn nightly_a_busy_xa_workload_is_copied_logically() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_copies_ignore_foreign_settings_and_kept_data() -> Result<()> {
     let foreign = "[xtrabackup]\ntables-exclude=app[.]shared\nno-lock\ncompress\nhistory";
-    let Some((story, primary)) = begin(foreign).await? else { return Ok(()) };
+    let (story, primary, _stand_in) = begin(foreign).await?;
     let node = (primary + 1) % 3;
     let create = "CREATE TABLESPACE ts ADD DATAFILE 'ts.ibd'; CREATE TABLE app.shared (id INT) TABLESPACE ts; \
                   INSERT INTO app.shared VALUES (1)";
@@ -131,7 +139,7 @@ async fn nightly_copies_ignore_foreign_settings_and_kept_data() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_the_bandwidth_limit_does_not_apply_under_the_lock() -> Result<()> {
-    let Some((story, primary)) = begin("").await? else { return Ok(()) };
+    let (story, primary, _stand_in) = begin("").await?;
     // At the limit, these rows would take five seconds, and the tool would have to give way.
     story.fill(primary, 8).await?;
     story.run_on(primary, "ALTER TABLE app.big ENGINE = MyISAM").await?;
@@ -161,7 +169,7 @@ async fn begin_report(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_long_read_is_named_and_blocks_nobody() -> Result<()> {
-    let Some((story, primary)) = begin("").await? else { return Ok(()) };
+    let (story, primary, _stand_in) = begin("").await?;
     let report = begin_report(&story, primary, "").await?;
     let began = Instant::now();
     let manifest = back_up(&story, primary).await?;
@@ -178,7 +186,7 @@ async fn nightly_a_long_read_is_named_and_blocks_nobody() -> Result<()> {
 /// The tool does not recognise a statement behind this comment, so it flushes as if the read had only just begun.
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_stuck_flush_leaves_nothing_queued() -> Result<()> {
-    let Some((story, primary)) = begin("").await? else { return Ok(()) };
+    let (story, primary, _stand_in) = begin("").await?;
     let report = begin_report(&story, primary, "-- a report\n").await?;
     let began = Instant::now();
     let job = rebuild(&story, (primary + 1) % 3, primary, None).await?;
