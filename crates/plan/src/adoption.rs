@@ -48,6 +48,9 @@ pub struct ServerFacts {
     /// The server's own unit, if that would still restart it, or delete the directory of its socket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub competing_unit: Option<String>,
+    /// The agent has not found the server's process, and so could neither fence nor restart it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_process_unknown: bool,
     /// M2: the ways in which the server could still commit as a replica.
     #[serde(default)]
     pub write_paths: Vec<Obstacle>,
@@ -260,6 +263,10 @@ fn setup_obstacles(server: &ServerFacts) -> Vec<Obstacle> {
     if !missing_lines.is_empty() {
         let remedy = format!("add below [mysqld], and restart nothing: {}", missing_lines.join("; "));
         found.push(obstacle(format!("{node}: {option_file} lacks settings that a member needs"), remedy));
+    }
+    if server.is_process_unknown {
+        let what = format!("{node}: mysqld answers, but the agent has not found its process");
+        found.push(obstacle(what, "run the agent as mysqld's user, and outside of any container of its own"));
     }
     if let Some(unit) = &server.competing_unit {
         let what = format!("{node}: mysqld belongs to {unit}, so the agent could not start it again");

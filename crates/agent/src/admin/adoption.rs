@@ -66,6 +66,7 @@ async fn facts(context: &Context, pid: Option<i32>) -> Result<ServerFacts> {
         option_file: options.defaults_file.display().to_string(),
         can_restart,
         competing_unit: if can_restart { pid.and_then(competing_unit) } else { None },
+        is_process_unknown: can_restart && pid.is_none(),
         write_paths: paths.lasting.into_iter().chain(paths.passing).collect(),
         log_sessions: client.log_sessions(QUERY_TIMEOUT).await?,
         collision: Risk::of_collision("replication.user", user, &hosts),

@@ -37,12 +37,15 @@ impl Mysqld {
                 .and_then(Defaults::data_dir)
                 .or(server_data_dir)
                 .or_else(|| options.data_dir.clone());
-            let by_pid_file = from_server
-                .into_iter()
-                .chain(in_file)
-                .find_map(|path| find_by_pid_file(&path))
-                // A stale PID file may name another instance.
-                .filter(|mysqld| data_dir.as_deref().is_none_or(|dir| works_in(mysqld.raw_pid(), dir)));
+            // A stale PID file may name another instance.
+            let is_ours =
+                |mysqld: &Mysqld| data_dir.as_deref().is_none_or(|dir| works_in(mysqld.raw_pid(), dir));
+            // The kernel hides the directory of a process that has other capabilities, as under mariadb.service, or that has
+            // changed its user. The file that the answering server names is current.
+            let reported = from_server
+                .and_then(|path| find_by_pid_file(&path))
+                .filter(|mysqld| is_ours(mysqld) || is_hidden_but_controllable(mysqld.raw_pid()));
+            let by_pid_file = reported.or_else(|| find_by_pid_file(&in_file?).filter(is_ours));
             let mut mysqld = by_pid_file.or_else(|| find_in_data_dir(data_dir.as_deref()?))?;
             let record = ProcessRecord::of(mysqld.raw_pid(), mysqld.start_ticks());
             if let Err(error) = record.save(&options.record_path()) {
@@ -111,6 +114,10 @@ pub fn find_all_below(dir: &Path) -> Vec<Mysqld> {
 
 fn works_in(pid: Pid, data_dir: &Path) -> bool {
     std::fs::canonicalize(data_dir).is_ok_and(|dir| working_dir(pid) == Some(dir))
+}
+
+fn is_hidden_but_controllable(pid: Pid) -> bool {
+    working_dir(pid).is_none() && rustix::process::test_kill_process(pid).is_ok()
 }
 
 fn working_dir(pid: Pid) -> Option<PathBuf> {
