@@ -74,11 +74,14 @@ async fn nightly_a_prepared_branch_survives_copies_and_a_failover() -> Result<()
     unfinished.run("BEGIN; INSERT INTO app.xa VALUES (2)", HEALS).await?;
     expect_first_try_by_tool(&rebuild(&story, replicas[0], primary, None).await?)?;
     expect_first_try_by_tool(&rebuild(&story, replicas[1], replicas[0], None).await?)?;
-    ensure!(back_up(&story, replicas[1]).await?.method == "xtrabackup");
-    let backup = story.cluster.dir().join("backup");
-    let restore = ["mysql", "restore", "--force", "--from", &backup.to_string_lossy()];
-    ensure!(story.xenoncli(replicas[1], &restore).await?.status.success(), "not restored");
-    story.cluster.wait_all_following(2, REBUILT).await?;
+    // Later series are not backed up by the tool.
+    if real_xtrabackup().is_some() {
+        ensure!(back_up(&story, replicas[1]).await?.method == "xtrabackup");
+        let backup = story.cluster.dir().join("backup");
+        let restore = ["mysql", "restore", "--force", "--from", &backup.to_string_lossy()];
+        ensure!(story.xenoncli(replicas[1], &restore).await?.status.success(), "not restored");
+        story.cluster.wait_all_following(2, REBUILT).await?;
+    }
 
     let fault = strike(story.cluster.mysqld(primary)?, Signal::KILL)?;
     story.taken_over(fault, HEALS).await?;
@@ -172,11 +175,14 @@ async fn nightly_a_long_read_is_named_and_blocks_nobody() -> Result<()> {
     let (story, primary, _stand_in) = begin("").await?;
     let report = begin_report(&story, primary, "").await?;
     let began = Instant::now();
-    let manifest = back_up(&story, primary).await?;
-    ensure!(
-        manifest.method == "logical" && manifest.notes[0].contains("the statement of session"),
-        "{manifest:?}"
-    );
+    let blocker = "the statement of session";
+    if real_xtrabackup().is_some() {
+        let manifest = back_up(&story, primary).await?;
+        ensure!(manifest.method == "logical" && manifest.notes[0].contains(blocker), "{manifest:?}");
+    } else {
+        let job = rebuild(&story, (primary + 1) % 3, primary, None).await?;
+        ensure!(mentions(&job, blocker) && mentions(&job, BY_LOGICAL_COPY), "{job:#?}");
+    }
     println!("the longest gap between commits: {:?}", story.longest_gap(began));
     story.run_on(primary, "INSERT INTO app.report VALUES (2)").await?;
     ensure!(!report.is_finished(), "the read was interrupted");
