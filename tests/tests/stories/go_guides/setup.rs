@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use xenon_election::Standing;
 use xenon_testkit::{LocalCluster, Network, Options, Sql};
-use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of_release, xenoncli};
+use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options_of_release, real_xtrabackup, xenoncli};
 
 const SERVICE_ADDRESS: &str = "10.77.0.100/24";
 /// It differs from the password of `root@localhost`, so the agent cannot use that account.
@@ -58,7 +58,10 @@ fn write_config(cluster: &LocalCluster, index: usize) -> Result<()> {
             "master-sysvars": variables(0, "default", "default"), "slave-sysvars": variables(1, "1000", "2"),
         },
         "replication": { "user": replication.user, "passwd": replication.password },
-        "backup": { "备注": "a note", "ssh-host": node.address, "ssh-passwd": "", "backupdir": node.data() },
+        "backup": {
+            "备注": "a note", "ssh-host": node.address, "ssh-passwd": "", "backupdir": node.data(),
+            "xtrabackup-bindir": real_xtrabackup().unwrap_or_else(|| "/usr/bin".to_owned()),
+        },
         "rpc": { "request-timeout": 500 },
     });
     Ok(std::fs::write(node.config(), config.to_string())?)
