@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use xenon_api::EventKind;
 use xenon_channel::{Client, ClientOptions, Identity};
-use xenon_config::{Config, Credential, DEFAULT_PATH, Endpoint, Keyring, PACKAGE_HOLD};
+use xenon_config::{Config, Credential, Endpoint, Keyring};
 use xenon_election::{NodeId, Record, Rules};
 use xenon_host::boot_id;
 use xenon_mysql::{MysqlClient, MysqlClientOptions};
@@ -227,9 +227,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let start = Start {
         id,
         has_program: process::options(&config).mysqld.is_file(),
-        is_server_held: mysqld.is_none()
-            && path == Path::new(DEFAULT_PATH)
-            && Path::new(PACKAGE_HOLD).exists(),
+        is_server_held: mysqld.is_none() && crate::io::package_hold::is_held(&path),
         config_path: path.display().to_string(),
         record,
         rules: Rules::all(),

@@ -173,6 +173,9 @@ impl Driver {
             }
             Input::Call { call, reply } => {
                 let Some((call, reply)) = self.answer_from_events(call, reply) else { return };
+                if matches!(call.request, Request::MysqlStart) {
+                    crate::io::package_hold::release(&self.io.context.config_path);
+                }
                 let caller = self.callers.on_call(&call, reply, &self.inputs);
                 self.step(NodeInput::Call(Box::new(call), caller)).await;
             }

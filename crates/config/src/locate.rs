@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 /// Used when nothing names another file.
 pub const DEFAULT_PATH: &str = "/etc/xenon/xenon.json";
-/// This file exists while the package manager keeps the server of that configuration stopped.
-pub const PACKAGE_HOLD: &str = "/run/xenon-package-upgrade";
+/// This file exists from the stop of that configuration's server until its package is completely installed.
+pub const PACKAGE_HOLD: &str = "/var/lib/xenon/package-upgrade";
 
 /// The environment variable that names the file.
 pub const ENVIRONMENT: &str = "XENON_CONFIG";

@@ -13,7 +13,21 @@ const UNLOCK_ROOT: &str = "SET SESSION sql_log_bin = 0; CREATE USER IF NOT EXIST
      ALTER USER root@localhost IDENTIFIED VIA unix_socket ACCOUNT UNLOCK; \
      GRANT ALL ON *.* TO root@localhost WITH GRANT OPTION";
 
+/// The script of Debian's MySQL package alters this account at each upgrade, and hangs without it (seen on 9.7.4).
+const ADD_PACKAGE_ACCOUNT: &str = "SET SESSION sql_log_bin = 0; SET GLOBAL read_only = ON, GLOBAL super_read_only = OFF; \
+     CREATE USER IF NOT EXISTS 'debian-sys-maint'@localhost IDENTIFIED BY RANDOM PASSWORD ACCOUNT LOCK; \
+     SET GLOBAL super_read_only = ON";
+
 impl MysqlClient {
+    /// Creates the account that Debian's MySQL package expects, locked and without privileges. Leaves the server read-only.
+    pub async fn add_package_account(&self, deadline: Duration) -> Result<(), SqlError> {
+        let until = until(deadline);
+        let mut link = self.open(Purpose::Changing, until).await?;
+        link.query(WHAT, ADD_PACKAGE_ACCOUNT, until).await?;
+        link.quit(until).await;
+        Ok(())
+    }
+
     /// Removes the replication source with its relay logs, and the persisted settings of a read-only start. On MariaDB, the
     /// system's root user gets its login back. Returns the `server_id`.
     pub async fn make_standalone(&self, deadline: Duration) -> Result<u32, SqlError> {

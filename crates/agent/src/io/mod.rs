@@ -21,6 +21,7 @@ mod lost_replicas;
 mod marker;
 pub(crate) mod observer;
 mod operation;
+pub(crate) mod package_hold;
 mod port_threads;
 pub(crate) mod process;
 mod questions;

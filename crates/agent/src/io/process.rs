@@ -139,6 +139,7 @@ pub(super) async fn start(
 }
 
 async fn start_arguments(context: &Arc<Context>, options: &MysqldOptions) -> anyhow::Result<Vec<String>> {
+    super::package_hold::require_released(&context.config_path)?;
     let mut arguments = super::bootstrap::prepare_start(context, options).await?;
     arguments.extend(crate::credentials::reset::argument(context, options).await?);
     Ok(arguments)

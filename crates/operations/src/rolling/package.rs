@@ -62,14 +62,15 @@ pub async fn check_series(agents: &impl Agents, facts: UpgradeFacts) -> Outcome 
     choose(&servers, active, site).map(drop).map_err(upgrade::failure)
 }
 
-/// Waits until the cluster can spare this node, hands over if it leads, and shuts its server down. `before_stop` runs when the
-/// shutdown is certain to be requested.
+/// Waits until the cluster can spare this node, hands over if it leads, and shuts its server down. The wait ends when
+/// `is_wanted` returns false. `before_stop` runs when the shutdown is certain to be requested.
 ///
 /// # Errors
 /// The cluster cannot spare the node, or a step fails.
 pub async fn stop_server(
     agents: &impl Agents,
     keeps_maintenance: bool,
+    is_wanted: impl Fn() -> bool,
     before_stop: impl Fn() -> Outcome,
 ) -> Outcome {
     let node = agents.local();
@@ -82,6 +83,9 @@ pub async fn stop_server(
     let mut calm_since = Instant::now();
     loop {
         let answers = upgrade::without_outdated(agents.cluster().await);
+        if !is_wanted() {
+            return Err(Failure::new("the package manager has ended, so mysqld keeps running"));
+        }
         let conflicts = Conflicts::among(Operation::Upgrade, &answers);
         let obstacle = match ready_leader(&answers, node, &conflicts) {
             Ok(leader) if leader.id.as_str() == node && calm_since.elapsed() < PRIMARY_WAITS => {
@@ -119,7 +123,7 @@ fn ready_leader<'a>(
     }
     if let Some(other) = statuses(answers).find(|it| it.id.as_str() != node && it.own_maintenance().is_some())
     {
-        let text = format!("{} is in maintenance, as during its own upgrade", other.id);
+        let text = format!("{} is in maintenance, for its own upgrade or by an operator", other.id);
         return Err(Obstacle { text, is_work: true });
     }
     let obstacle = |text: String| Obstacle { text, is_work: false };

@@ -46,6 +46,10 @@ async fn operate(cluster: &Cluster, origin: Origin, seed: u64) -> Result<()> {
     }
     upgrade_all_at_once(cluster, &workload).await?;
     refuse_while_a_replica_is_down(cluster).await?;
+    if origin == Origin::Setup {
+        kill_a_waiting_upgrade(cluster).await?;
+        reboot_during_an_upgrade(cluster).await?;
+    }
     if cluster.server == Server::Mysql {
         check_a_new_series_first(cluster).await?;
     }
@@ -56,6 +60,9 @@ async fn operate(cluster: &Cluster, origin: Origin, seed: u64) -> Result<()> {
     }
     workload.wait_for_progress(cluster, SETTLES).await?;
     println!("{origin:?}: {}", workload.check(cluster, SETTLES).await?);
+    if origin == Origin::Setup {
+        upgrade_after_uninstall(cluster).await?;
+    }
     Ok(())
 }
 
@@ -123,8 +130,10 @@ async fn upgrade_all_at_once(cluster: &Cluster, workload: &Workload) -> Result<(
         ensure!(host.run(SERVER_PID).await? != pid, "{} runs the old server", host.name());
         ensure!(host.run("dpkg --audit").await?.is_empty(), "dpkg has not ended cleanly");
         host.expect("stat -c %a /run/mysqld", 0, "755").await?;
-        host.run("[[ ! -e /etc/mysql/conf.d/xenon-package-upgrade.cnf && ! -e /run/xenon-package-upgrade ]]")
-            .await?;
+        host.run(
+            "[[ ! -e /etc/mysql/conf.d/xenon-package-upgrade.cnf && ! -e /var/lib/xenon/package-upgrade ]]",
+        )
+        .await?;
         let local_login =
             "[[ ! -e /etc/mysql/xenon-local.cnf ]] || mysql --defaults-file=/etc/mysql/debian.cnf -e 'DO 1'";
         host.run(local_login).await?;
@@ -150,6 +159,46 @@ async fn refuse_while_a_replica_is_down(cluster: &Cluster) -> Result<()> {
     stopped.expect(&format!("{upgrade} ./xenon.deb; ! {SERVER_PID}"), 0, "stays stopped").await?;
     stopped.run("xenoncli mysql start").await?;
     cluster.wait_until_healthy().await
+}
+
+async fn kill_a_waiting_upgrade(cluster: &Cluster) -> Result<()> {
+    let [busy, waiting] = replicas(cluster).await?[..].try_into()?;
+    busy.run("xenoncli maintenance --for 1h").await?;
+    let pid = waiting.run(SERVER_PID).await?;
+    let upgrade = upgrade_command(cluster.server);
+    let until_logged = |text: &str| format!("until grep '{text}' apt.log; do sleep 0.2; done");
+    let (waits, gives_up) = (until_logged("waiting:"), until_logged("the package manager has ended"));
+    waiting.run(&format!("{upgrade} >apt.log 2>&1 & {waits}; kill -KILL $!; {gives_up}")).await?;
+    busy.run("xenoncli maintenance --end").await?;
+    cluster.wait_until_healthy().await?;
+    ensure!(waiting.run(SERVER_PID).await? == pid, "mysqld was stopped for no upgrade");
+    Ok(())
+}
+
+/// The host goes down between the unpacking and the configuration of the package.
+async fn reboot_during_an_upgrade(cluster: &Cluster) -> Result<()> {
+    let host = replicas(cluster).await?[0];
+    let version = "$(dpkg-query -Wf '${Version}' $name | sed 's/:/%3a/')";
+    let name = if cluster.server == Server::Mysql { "mysql-server" } else { "mariadb-server" };
+    let unpack = format!("name={name}; dpkg --unpack /var/cache/apt/archives/{name}_{version}_*.deb");
+    host.expect(&unpack, 0, "is not completely installed").await?;
+    host.control("poweroff", &[]).await?;
+    host.control("boot", &[]).await?;
+    let end_maintenance = async || host.run("xenoncli maintenance --end").await;
+    cluster.eventually(SETTLES, "the agent answers", end_maintenance).await?;
+    let is_explained = async || host.run("journalctl -b -u xenon | grep 'dpkg --configure -a'").await;
+    cluster.eventually(SETTLES, "the agent refuses to start mysqld", is_explained).await?;
+    host.run(&format!("! {SERVER_PID}")).await?;
+    host.expect("dpkg --configure -a", 0, "has caught up").await?;
+    cluster.wait_until_healthy().await
+}
+
+async fn upgrade_after_uninstall(cluster: &Cluster) -> Result<()> {
+    let host = replicas(cluster).await?[0];
+    host.expect("xenoncli uninstall", 0, "is read-only").await?;
+    host.run(&format!("apt-get remove xenon; {}", upgrade_command(cluster.server))).await?;
+    let query = "mysql --defaults-file=/etc/mysql/xenon-local.cnf -Ne 'SELECT @@read_only'";
+    host.expect(query, 0, "1").await.map(drop)
 }
 
 /// Uses dpkg without apt. The package of the new series is the installed one under another version.

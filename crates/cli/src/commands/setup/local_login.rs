@@ -50,6 +50,11 @@ pub(super) fn install(config: &Config) -> Outcome {
     Ok(())
 }
 
+/// Returns whether the package had an account of its own before setup.
+pub(super) fn had_package_account() -> bool {
+    std::fs::read_to_string(FORMER_PACKAGE_LOGIN).is_ok_and(|text| text.contains("debian-sys-maint"))
+}
+
 /// Gives the package its own login back.
 pub(super) fn restore_package_login() -> Outcome {
     if Path::new(FORMER_PACKAGE_LOGIN).exists() {

@@ -86,11 +86,14 @@ pub(crate) enum HostHook {
     #[command(after_help = "Example:\n  xenoncli host-hook take-over")]
     TakeOver,
     /// Stop mysqld if its package is among the files on standard input.
-    #[command(after_help = "Example:\n  xenoncli host-hook before-packages")]
+    #[command(after_help = "Example:\n  xenoncli host-hook before-packages 4711")]
     BeforePackages {
-        /// Take the files from the arguments of this dpkg process instead.
-        #[arg(long, value_name = "PID")]
-        dpkg: Option<u32>,
+        /// The process of apt or dpkg. The hook gives up if that ends.
+        #[arg(value_name = "PID")]
+        manager: i32,
+        /// That process is dpkg, so take the files from its arguments instead.
+        #[arg(long)]
+        dpkg: bool,
     },
     /// Start mysqld again.
     #[command(after_help = "Example:\n  xenoncli host-hook after-packages")]
@@ -100,7 +103,7 @@ pub(crate) enum HostHook {
 pub(crate) async fn run_hook(hook: HostHook) -> Outcome {
     match hook {
         HostHook::TakeOver => Box::pin(take_over::run_for_agent()).await,
-        HostHook::BeforePackages { dpkg } => Box::pin(package_hooks::before(dpkg)).await,
+        HostHook::BeforePackages { manager, dpkg } => Box::pin(package_hooks::before(manager, dpkg)).await,
         HostHook::AfterPackages => Box::pin(package_hooks::after()).await,
     }
 }

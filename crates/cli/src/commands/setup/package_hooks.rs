@@ -5,7 +5,7 @@
 //! first change. [`PACKAGE_HOLD`] records the stop, so the next run completes an interrupted one.
 
 use super::files;
-use super::packages::{self, DpkgRun, ServerPackage};
+use super::packages::{self, DpkgRun, Manager, ServerPackage};
 use super::system::{Owner, Unit, run};
 use super::uninstall::client;
 use crate::failure::{Failure, Outcome};
@@ -59,13 +59,14 @@ impl Hold {
     }
 }
 
-/// Runs before apt, which lists its package files on standard input, or before the dpkg with this process ID.
-pub(super) async fn before(dpkg: Option<u32>) -> Outcome {
-    let (files, configures) = match dpkg.map(DpkgRun::of_process).transpose()? {
-        Some(dpkg) => (dpkg.files(), dpkg.configures),
-        None => {
-            (std::io::stdin().lines().map(|line| line.map(PathBuf::from)).collect::<Result<_, _>>()?, true)
-        }
+/// Runs before apt, which lists its package files on standard input, or before dpkg.
+pub(super) async fn before(manager_pid: i32, is_dpkg: bool) -> Outcome {
+    let manager = Manager::of_process(manager_pid)?;
+    let (files, configures) = if is_dpkg {
+        let dpkg = DpkgRun::of_process(manager_pid)?;
+        (dpkg.files(), dpkg.configures)
+    } else {
+        (std::io::stdin().lines().map(|line| line.map(PathBuf::from)).collect::<Result<_, _>>()?, true)
     };
     let mut packages = packages::changed_by(files).await?;
     if configures {
@@ -82,7 +83,7 @@ pub(super) async fn before(dpkg: Option<u32>) -> Outcome {
     if needs_guard {
         require_effective_guard().await?;
     }
-    Box::pin(stop_server(&config, &packages)).await.map_err(with_override_hint)?;
+    Box::pin(stop_server(&config, &packages, &manager)).await.map_err(with_override_hint)?;
     if needs_guard {
         write_guard()?;
     }
@@ -96,7 +97,7 @@ fn with_override_hint(failure: Failure) -> Failure {
     failure.hint(hint)
 }
 
-async fn stop_server(config: &Config, packages: &[ServerPackage]) -> Outcome {
+async fn stop_server(config: &Config, packages: &[ServerPackage], manager: &Manager) -> Outcome {
     let session = Session::from_config(DEFAULT_PATH.into())?;
     let status = match session.status(session.local()).await {
         Ok(status) => status,
@@ -128,13 +129,13 @@ async fn stop_server(config: &Config, packages: &[ServerPackage]) -> Outcome {
             note(
                 "xenon: mysqld keeps running. When all hosts have the new series, run: xenoncli rolling upgrade",
             );
-            return Ok(());
+            return Ok(provide_former_unit().await?);
         }
         let facts = Box::pin(facts_before_installation(config, packages, new, &status.mysql.version)).await?;
         package::check_series(&session, facts).await?;
     }
     note("xenon: the server's package changes, so mysqld stops as soon as the cluster can spare it");
-    package::stop_server(&session, hold.keeps_maintenance, || hold.write()).await
+    package::stop_server(&session, hold.keeps_maintenance, || manager.is_running(), || hold.write()).await
 }
 
 fn is_server_running(config: &Config) -> bool {
@@ -142,6 +143,17 @@ fn is_server_running(config: &Config) -> bool {
     let data_dir = defaults.ok().and_then(|defaults| defaults.data_dir());
     let data_dir = data_dir.unwrap_or_else(|| PathBuf::from("/var/lib/mysql"));
     xenon_mysqld::pid_in_data_dir(&data_dir).is_some()
+}
+
+/// MariaDB's script stops `mysql.service` if a server runs, and fails if that name is unknown (seen on 11.8). It accepts a
+/// masked unit.
+async fn provide_former_unit() -> anyhow::Result<()> {
+    const UNIT: &str = "mysql.service";
+    let state = run("systemctl", &["show", "--property=LoadState", "--value", UNIT]).await?;
+    if state != "loaded" && state != "masked" {
+        run("systemctl", &["mask", "--runtime", UNIT]).await?;
+    }
+    Ok(())
 }
 
 /// An adopted server belongs to its former unit until its first restart, and the package's scripts stop that unit.
@@ -247,6 +259,15 @@ pub(super) async fn after() -> Outcome {
         }
     }
     let Some(hold) = Hold::read()? else { return Ok(()) };
+    // The program and its plugins may be of different versions.
+    if let Some(package) = packages::unfinished().await?.first() {
+        note(&format!(
+            "xenon: mysqld stays stopped, because {} is not completely installed. Run dpkg --configure -a, or install the \
+             package again. To start mysqld regardless: xenoncli mysql start",
+            package.name
+        ));
+        return Ok(());
+    }
     xenon_host::remove_if_exists(Path::new(PACKAGE_HOLD))?;
     if hold.stays_stopped {
         note("xenon: mysqld stays stopped until: xenoncli mysql start");

@@ -2,13 +2,15 @@
 
 use super::system::run;
 use anyhow::{Context, Result};
+use rustix::process::Pid;
 use std::path::{Path, PathBuf};
 use xenon_dialect::Dialect;
+use xenon_host::read_stat;
 
 /// A package that has the server's program, or scripts that start or stop it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ServerPackage {
-    name: String,
+    pub(super) name: String,
     version: String,
     /// `None` for a package that is unpacked already.
     pub(super) file: Option<PathBuf>,
@@ -66,13 +68,41 @@ pub(super) async fn changed_by(files: Vec<PathBuf>) -> Result<Vec<ServerPackage>
 
 /// Returns the server packages whose scripts have yet to configure them.
 pub(super) async fn unconfigured() -> Result<Vec<ServerPackage>> {
+    in_states(&["unpacked", "half-configured"]).await
+}
+
+/// Returns the server packages whose installation has begun and not ended.
+pub(super) async fn unfinished() -> Result<Vec<ServerPackage>> {
+    in_states(&["half-installed", "unpacked", "half-configured"]).await
+}
+
+async fn in_states(states: &[&str]) -> Result<Vec<ServerPackage>> {
     let format = "--showformat=${db:Status-Status}\t${Package}\t${Version}\n";
     let listed = run("dpkg-query", &["--show", format]).await?;
     let package = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
-        ["unpacked" | "half-configured", name, version] => ServerPackage::new(name, version, None),
+        [state, name, version] if states.contains(&state) => ServerPackage::new(name, version, None),
         _ => None,
     };
     Ok(listed.lines().filter_map(package).collect())
+}
+
+/// The process of apt or dpkg that has called a hook.
+pub(super) struct Manager {
+    pid: Pid,
+    start_ticks: u64,
+}
+
+impl Manager {
+    pub(super) fn of_process(pid: i32) -> Result<Self> {
+        let pid = Pid::from_raw(pid.max(0)).context("the package manager's process ID is not valid")?;
+        let stat = read_stat(pid).context("the package manager has ended")?;
+        Ok(Self { pid, start_ticks: stat.start_ticks })
+    }
+
+    /// A hook outlives a package manager that is killed.
+    pub(super) fn is_running(&self) -> bool {
+        read_stat(self.pid).is_some_and(|stat| stat.start_ticks == self.start_ticks && !stat.is_exiting())
+    }
 }
 
 /// What a run of dpkg does, according to its command line.
@@ -86,7 +116,7 @@ pub(super) struct DpkgRun {
 
 impl DpkgRun {
     /// dpkg tells its hooks only the action, so this reads the arguments of the process.
-    pub(super) fn of_process(pid: u32) -> Result<Self> {
+    pub(super) fn of_process(pid: i32) -> Result<Self> {
         let path = format!("/proc/{pid}/cmdline");
         let line = std::fs::read(&path).with_context(|| format!("cannot read {path}"))?;
         let line = String::from_utf8_lossy(&line);
