@@ -227,7 +227,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let start = Start {
         id,
         has_program: process::options(&config).mysqld.is_file(),
-        is_server_held: mysqld.is_none() && crate::io::package_hold::is_held(&path),
+        is_server_held: mysqld.is_none() && crate::io::package_hold::is_held(path),
         config_path: path.display().to_string(),
         record,
         rules: Rules::all(),

@@ -37,6 +37,7 @@ const NOT_RUN: &[(&str, &str)] = &[
         "changes the rights of the installed program: packaging/test-systemd looks at what the unit gives",
     ),
     ("xenoncli setup", "changes the host: make test-hosts runs the manual's commands"),
+    ("dnf upgrade", "no RPM-based distribution is available to the tests"),
     ("xenoncli uninstall", "changes the host: make test-hosts runs it"),
     ("mysql --defaults-file=/etc/xenon/admin.cnf", "make test-hosts runs it"),
     ("echo SHUTDOWN;", "only writes the init file of the next command"),
