@@ -155,9 +155,11 @@ const CLOSED_SUCCESSOR: &str = "seed 1 nodes 3 mariadb 1 length 60000
 const SITE_SWITCHOVER: &str = "seed 1 nodes 5 standby 2 mariadb 1 length 35000
     15000 switch-site n4";
 
-/// MariaDB: a lost voter goes first, which leaves two. The leader has tried its server before the move (G2.5).
+/// MariaDB: a lost voter goes first, which leaves two. The leader has tried its server before the move (G2.5). Without the
+/// delay, the next voter may arrive before the leader has next adjusted its server.
 const MOVE_OF_TWO_VOTERS: &str = "seed 1 nodes 6 standby 3 mariadb 1 length 30000
     9000 power-loss n3 19000
+    14000 delay 100 10000
     15000 switch-site n4";
 
 /// The active site is lost, and restarts behind the cut link after the other has been promoted.
