@@ -52,7 +52,7 @@ pub struct BackupSender {
     limits: StreamLimits,
 }
 
-/// What the donor checks while the tool runs.
+/// The donor's checks while the tool runs.
 #[derive(Debug)]
 struct Watch {
     before: Inventory,

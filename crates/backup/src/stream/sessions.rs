@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// With the polling interval and the time to end the tool, a client waits less than 2 s.
 const WAIT_MAX: Duration = Duration::from_millis(1200);
 
-/// What a session waits for.
+/// The reason why a session waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wait {
     Nothing,

@@ -34,7 +34,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 const OVERRIDE_HINT: &str = "no package was changed. See xenoncli status, and repeat the upgrade. To upgrade regardless, \
                              run xenoncli mysql shutdown first, and xenoncli mysql start afterwards";
 
-/// What the hook has to undo.
+/// The state to restore after the upgrade.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Hold {
     /// The node was in an operator's maintenance, which continues.

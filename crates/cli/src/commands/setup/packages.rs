@@ -105,12 +105,12 @@ impl Manager {
     }
 }
 
-/// What a run of dpkg does, according to its command line.
+/// The actions of a run of dpkg, according to its command line.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct DpkgRun {
     /// The files and directories with the packages that it unpacks.
     pub(super) operands: Vec<PathBuf>,
-    /// It configures packages that are unpacked already.
+    /// The run configures packages that are unpacked already.
     pub(super) configures: bool,
 }
 
