@@ -37,7 +37,11 @@ impl Survey {
             if first.members.is_empty() { own.nodes.iter().collect() } else { members.collect() };
         let mut nodes: Vec<String> = ids.into_iter().map(ToString::to_string).collect();
         nodes.sort();
-        Ok(Survey { answers: ask_each(agents, &nodes, REQUEST_TIMEOUT).await, own: *own })
+        let answers = ask_each(agents, &nodes, REQUEST_TIMEOUT).await;
+        // Callers judge by both fields, so they must show the same moment.
+        let again = answers.iter().find(|answer| answer.status().is_some_and(|status| status.id == first.id));
+        let own = again.and_then(import_of).cloned().unwrap_or(*own);
+        Ok(Survey { own, answers })
     }
 
     /// Returns whether a node has given up after a permanent error.
