@@ -7,6 +7,7 @@ mod archive;
 mod chart;
 mod client_port;
 mod commit_cost;
+mod continuity;
 mod flow_control;
 mod importing;
 mod load;
@@ -35,7 +36,7 @@ use std::path::{Path, PathBuf};
 use xenon_testkit::{Executables, Flavor, Options};
 
 /// The sections that follow the fault tables, in page order.
-const SECTIONS: [&str; 16] = [
+const SECTIONS: [&str; 17] = [
     "saturation-mariadb",
     "flow-control",
     "saturation-switchover",
@@ -47,6 +48,7 @@ const SECTIONS: [&str; 16] = [
     "growth",
     "client-port",
     "sysbench",
+    "continuity",
     "rejoin",
     "archive",
     "moving",
@@ -86,6 +88,9 @@ struct Arguments {
     /// Planned switchovers of `sysbench`, through the client port and again through HAProxy.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     switchovers: u32,
+    /// Crashes in each case of `continuity`. Its parts are `continuity-crashes` and `continuity-cost`.
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    crashes: u32,
     /// Seconds per round of load in `archive`.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=600))]
     archive_seconds: u64,
@@ -118,6 +123,7 @@ fn section_of(name: &str) -> &str {
     match name {
         "idle" => "growth",
         "busy" | "slow-disk" | "distance" => "pressure",
+        "continuity-crashes" | "continuity-cost" => "continuity",
         "rewind" => "rejoin",
         "sites" | "moving-in" | "import-memory" => "moving",
         "import-speed" | "import-load" => "large-import",
@@ -185,6 +191,10 @@ async fn measure(arguments: &Arguments, options: &Options, out: &Path) -> Result
             "growth" => scaling::measure(&mut page, arguments, options).await,
             "client-port" => Box::pin(client_port::measure(&mut page, arguments, options)).await,
             "sysbench" => sysbench::measure(&mut page, arguments.switchovers, options).await,
+            "continuity" => {
+                let wants = |part: &str| arguments.wants_part(name, part);
+                Box::pin(continuity::measure(&mut page, arguments.crashes, wants, options)).await
+            }
             "rejoin" => Box::pin(rejoin::measure(&mut page, arguments.only == ["rewind"])).await,
             "archive" => Box::pin(archive::measure(&mut page, arguments, options)).await,
             "moving" => moving::measure(&mut page, arguments),

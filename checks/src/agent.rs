@@ -141,6 +141,7 @@ impl Cluster {
             state.note_leader(at, config);
         }
         state.note_settled();
+        state.note_answering(at);
         for answer in answers {
             self.step(state, at, answer);
         }

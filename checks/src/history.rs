@@ -17,8 +17,10 @@ pub(crate) struct History {
     /// Transactions whose clients got their OK, and markers that were acknowledged, each with the term of the
     /// primary.
     pub(crate) acknowledged: BTreeSet<(Term, Item)>,
-    /// Every client's transaction that was ever written.
-    pub(crate) written: BTreeSet<Item>,
+    /// Every client's transaction that was ever written, with the term of its primary.
+    pub(crate) written: BTreeMap<Item, Term>,
+    /// L9: the terms whose leaders have been able to tell the outcome of earlier commits.
+    pub(crate) answering: BTreeSet<Term>,
     /// I4 is broken.
     pub(crate) gtid_used_twice: bool,
     /// The newest config that a majority of its voters had, in the term of the leader that made it (C1).
@@ -54,8 +56,8 @@ impl History {
         self.acknowledged.insert((term, item));
     }
 
-    pub(crate) fn write(&mut self, item: Item) {
-        self.gtid_used_twice |= !self.written.insert(item);
+    pub(crate) fn write(&mut self, item: Item, term: Term) {
+        self.gtid_used_twice |= self.written.insert(item, term).is_some();
     }
 
     /// W1: checks the transactions that a rewind removes.
@@ -105,6 +107,11 @@ impl State {
                 self.history.superseded_config_won |= config < settled && term > settled.term;
             }
         }
+    }
+
+    pub(crate) fn note_answering(&mut self, at: usize) {
+        let history = self.nodes.get(at).and_then(|node| node.core.final_history());
+        self.history.answering.extend(history.map(|history| history.term));
     }
 
     /// C1: checks a leader's change of the config `old`.

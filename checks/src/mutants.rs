@@ -123,6 +123,12 @@ fn leadership_mutants() -> Vec<Run> {
     let leased = three().beats(1).elections(Elections::Timed).only_candidates(&[1]).once();
     let timed = three().restarts(1).elections(Elections::Timed).only_candidates(&[1]).once();
     vec![
+        mutant(
+            "L9 answers before its marker",
+            Rule::AnswerAfterMarker,
+            three().terms(3).writes(1).once(),
+            "I18",
+        ),
         mutant("L4 W falls at once", Rule::LargerW, four(), "I2"),
         mutant("L4 W falls before strays have stopped", Rule::WaitForNonVoters, four(), "I2"),
         mutant(

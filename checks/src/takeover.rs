@@ -59,7 +59,7 @@ pub(crate) fn existing_topology(cluster: &Cluster, set_up: &[usize]) -> State {
     };
     let written = Item::Client { server: Mysqld::new(0).uuid, number: 1 };
     let mut history = History::default();
-    history.write(written);
+    history.write(written, 0);
     history.acknowledge(0, written);
     let node = |at: usize| {
         let mut mysqld = Mysqld::new(at);

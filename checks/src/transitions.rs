@@ -392,8 +392,10 @@ impl Cluster {
             }
             Action::Write(at) => {
                 state.spent.writes += 1;
-                let item = state.node(at)?.mysqld.write();
-                state.history.write(item);
+                let mysqld = &mut state.node(at)?.mysqld;
+                let term = mysqld.primary.map_or(0, |primary| primary.term);
+                let item = mysqld.write();
+                state.history.write(item, term);
             }
             Action::Flush(at) => {
                 state.spent.flushes += 1;

@@ -40,6 +40,8 @@ pub struct Outcome {
     pub acknowledged: u64,
     /// Transactions that an external shutdown of mysqld acknowledged. They are no violation (decision 6).
     pub forced: u64,
+    /// L9: the commits without a reply that a later leader has called committed, and those that it has called lost.
+    pub answers: [u64; 2],
     /// Number of commands with which the operator has chosen a primary.
     pub decisions: u64,
     /// Messages between agents.
@@ -71,7 +73,7 @@ impl Subject {
 }
 
 /// Rules of the election core that a mutant may break.
-const RULES: [(&str, Rule); 32] = [
+const RULES: [(&str, Rule); 34] = [
     ("freeze-before-standing", Rule::FreezeBeforeCampaign),
     ("votes-of-this-term", Rule::VotesOfThisTerm),
     ("one-vote-a-term", Rule::OneVoteATerm),
@@ -104,6 +106,8 @@ const RULES: [(&str, Rule); 32] = [
     ("promoted-site-votes", Rule::PromotedSiteVotes),
     ("confirm-site-after-restart", Rule::ConfirmSiteAfterRestart),
     ("await-read-leases", Rule::AwaitReadLeases),
+    ("answer-after-marker", Rule::AnswerAfterMarker),
+    ("answer-in-later-term", Rule::AnswerInLaterTerm),
 ];
 
 /// The schedule of a seed.
@@ -142,6 +146,7 @@ fn outcome_of(mut world: World) -> (Outcome, Coverage) {
         elections: world.history.elections(),
         acknowledged: world.history.acknowledged_count(),
         forced: world.history.forced,
+        answers: world.history.outcomes.counts(),
         decisions: world.decisions,
         messages: world.messages,
         lines: world.log.into_lines(),

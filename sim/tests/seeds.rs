@@ -16,6 +16,7 @@ fn the_invariants_hold_in_some_hundred_runs() {
     let summary = batch(1, SEEDS, Subject::real()).run(&|line| println!("{line}"));
     assert_eq!(summary.failures, []);
     assert!(summary.elections > SEEDS && summary.acknowledged > SEEDS * 100, "{summary:?}");
+    assert!(summary.answers.iter().all(|count| *count > 20), "{summary:?}");
 }
 
 #[test]
@@ -250,6 +251,7 @@ fn fixed_schedules_catch_rare_mutants() {
             "I12",
         ),
         ("await-read-leases", LEASE_OUT_OF_REACH, "I15"),
+        ("answer-in-later-term", WAITING_COMMITS, "I18"),
         ("keep-own-flush", FLUSHED_SUCCESSORS, "I16"),
         ("kill-hard", CUT_OFF, "I2"),
         ("site-majority-first", SITE_SWITCHOVER, "G2"),

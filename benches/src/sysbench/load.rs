@@ -27,19 +27,31 @@ impl std::fmt::Display for Workload {
     }
 }
 
+/// Gives each thread a counter in [`LEDGER_TABLE`], which it compares with its own count in every transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ledger {
+    /// Each thread also keeps to one table.
+    OwnRows,
+    SharedRows,
+}
+
+pub(crate) const LEDGER_TABLE: &str = "CREATE TABLE app.ledger (thread INT PRIMARY KEY, commits INT)";
+
 /// The output of a run so far.
 #[derive(Debug, Default)]
-pub(super) struct Record {
+pub(crate) struct Record {
     /// The time and the thread of each commit.
-    pub(super) commits: Vec<(Instant, usize)>,
+    pub(crate) commits: Vec<(Instant, usize)>,
     /// The number of errors by code.
-    pub(super) errors: BTreeMap<usize, u64>,
+    pub(crate) errors: BTreeMap<usize, u64>,
+    /// How often a thread's ledger has differed from the commits that it has seen succeed.
+    pub(crate) miscounts: u64,
     last_message: String,
 }
 
 impl Record {
     /// Returns the longest gap that ends after `from` between two commits of the selected threads.
-    pub(super) fn longest_gap(&self, from: Instant, is_selected: impl Fn(usize) -> bool) -> Duration {
+    pub(crate) fn longest_gap(&self, from: Instant, is_selected: impl Fn(usize) -> bool) -> Duration {
         let times =
             || self.commits.iter().rev().filter(|(_, thread)| is_selected(*thread)).map(|(at, _)| *at);
         let pairs = times().zip(times().skip(1)).take_while(|(later, _)| *later > from);
@@ -50,7 +62,7 @@ impl Record {
 /// A sysbench process, which runs until this value is dropped.
 pub(crate) struct Load {
     threads: usize,
-    pub(super) record: watch::Receiver<Record>,
+    pub(crate) record: watch::Receiver<Record>,
     _process: Child,
 }
 
@@ -61,7 +73,17 @@ impl Load {
         cluster: &LocalCluster,
         addresses: &[String],
     ) -> Result<Self> {
+        Self::start_with_ledger(workload, cluster, addresses, None).await
+    }
+
+    pub(crate) async fn start_with_ledger(
+        workload: Workload,
+        cluster: &LocalCluster,
+        addresses: &[String],
+        ledger: Option<Ledger>,
+    ) -> Result<Self> {
         let mut process = command(workload, cluster, addresses)?
+            .envs(ledger.map(|ledger| ("XENON_LEDGER", format!("{ledger:?}"))))
             .env("XENON_WORKLOAD", workload.name)
             .args([&format!("--threads={}", workload.threads), "--time=0", "--verbosity=0", SCRIPT, "run"])
             .stdout(Stdio::piped())
@@ -74,6 +96,7 @@ impl Load {
                     match line.split_once(' ').map(|(kind, number)| (kind, number.parse())) {
                         Some(("commit", Ok(thread))) => record.commits.push((Instant::now(), thread)),
                         Some(("error", Ok(code))) => *record.errors.entry(code).or_default() += 1,
+                        Some(("miscount", _)) => record.miscounts += 1,
                         _ => record.last_message.clone_from(&line),
                     }
                 });
@@ -94,7 +117,7 @@ impl Load {
     }
 
     /// Waits until every thread has committed again.
-    pub(super) async fn wait_for_all_threads(&mut self) -> Result<()> {
+    pub(crate) async fn wait_for_all_threads(&mut self) -> Result<()> {
         let known = self.record.borrow().commits.len();
         let all = self.record.wait_for(|record| {
             (0..self.threads).all(|thread| record.commits.iter().skip(known).any(|(_, by)| *by == thread))

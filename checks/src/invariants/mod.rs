@@ -1,5 +1,6 @@
 //! The protocol's invariants (section 10), and reachability properties which show that the search is not vacuous.
 
+mod i18_outcomes;
 mod i1_one_leader;
 mod i2_acknowledged;
 mod i3_stale_primary;
@@ -23,6 +24,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
         Property::always("I3", |_, state: &State| i3_stale_primary::holds(state)),
         Property::always("I4", |_, state: &State| i4_identity::holds(state)),
         Property::always("I7", |_, state: &State| i7_config::holds(state)),
+        Property::always("I18", i18_outcomes::holds),
     ];
     // A core detects errant transactions only after a new observation.
     if cluster.slots.len() <= 3 || cluster.replies() {
@@ -213,5 +215,9 @@ fn leads_with_errant(state: &State) -> bool {
 }
 
 fn acknowledged_write(state: &State, term: u64) -> bool {
-    state.history.acknowledged.iter().any(|(of, item)| *of == term && state.history.written.contains(item))
+    state
+        .history
+        .acknowledged
+        .iter()
+        .any(|(of, item)| *of == term && state.history.written.contains_key(item))
 }

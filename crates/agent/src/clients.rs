@@ -16,9 +16,9 @@ use tokio::time::sleep;
 use xenon_api::{EventKind, PortLoad};
 use xenon_channel::AddressBook;
 use xenon_config::{Config, ListenAddress};
-use xenon_election::NodeId;
+use xenon_election::{CommitStamp, NodeId, Term};
 use xenon_node::{ClientRoutes, ClientServer};
-use xenon_router::{Counts, Lease, Options, Port, Router, Routes, Target};
+use xenon_router::{Continuity, Counts, Lease, Options, Port, Router, Routes, Target};
 
 /// Threads that serve clients.
 const THREADS_MAX: usize = 4;
@@ -63,6 +63,11 @@ fn options(config: &Config) -> anyhow::Result<Options> {
         tls: Some(tls),
         proxy_protocol: client.proxy_protocol,
         allow_node_accounts: client.allow_node_accounts,
+        continuity: match client.continuity {
+            xenon_config::Continuity::Off => Continuity::Off,
+            xenon_config::Continuity::Transactions => Continuity::Transactions,
+            xenon_config::Continuity::All => Continuity::All,
+        },
         agent_account: None,
         peers: None,
     })
@@ -178,6 +183,11 @@ impl ClientPorts {
             let is_extension = previous.term == lease.term && previous.is_valid();
             !is_extension && lease.is_valid()
         });
+    }
+
+    /// L9: sets the stamp for new commits, while the primary of `term` is open.
+    pub(crate) fn set_stamp(&self, term: Term, stamp: CommitStamp) {
+        self.router.set_stamp(term, stamp);
     }
 
     pub(crate) fn router(&self) -> Router {

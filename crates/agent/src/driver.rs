@@ -125,6 +125,14 @@ impl Driver {
         }
     }
 
+    fn count_client_transactions(&self, head: &xenon_api::ReportHead) {
+        if head.outcome == xenon_api::ReportOutcome::Promoted && self.clients.is_some() {
+            let members = self.node.client_routes().members;
+            let context = self.io.context.clone();
+            tokio::spawn(crate::io::client_outcomes::add_to_report(context, head.clone(), members));
+        }
+    }
+
     fn router(&self) -> Option<xenon_router::Router> {
         self.clients.as_ref().map(ClientPorts::router)
     }
@@ -140,7 +148,14 @@ impl Driver {
                 self.io.context.bootstrap.stop();
                 self.step(NodeInput::Stop).await;
             }
-            Input::Node(input) => self.step(input).await,
+            Input::Node(input) => {
+                if let NodeInput::Observed { result, .. } = &input
+                    && let Ok(server) = &**result
+                {
+                    self.io.context.commit_outcomes.on_observed(server);
+                }
+                self.step(input).await;
+            }
             // Every login at another agent's port causes such a call, which the node has no use for.
             Input::Call { call: Call { request: Request::Session { question }, who, .. }, reply } => {
                 let (context, router) = (self.io.context.clone(), self.router());
@@ -283,7 +298,13 @@ impl Driver {
         if let Some(http) = &mut self.http {
             http.publish(&self.node.checks());
         }
+        let core = self.node.core();
+        self.io.context.commit_outcomes.set_history(core.final_history());
         if let Some(clients) = &self.clients {
+            // Sessions need the stamp as soon as the routes name the primary.
+            if let Some(stamp) = core.commit_stamp() {
+                clients.set_stamp(core.record().term, stamp);
+            }
             clients.publish(self.node.client_routes());
         }
     }
@@ -324,6 +345,7 @@ impl Driver {
                 Action::BeginTrace { began_unix_ms } => self.events.trace_begins(began_unix_ms),
                 Action::StoreReport(report) => {
                     let report = self.events.keep_report(*report);
+                    self.count_client_transactions(&report.head);
                     self.io.reporter.send(&self.io.context, report, self.node.core());
                 }
                 Action::AmendReport { node, follow_up, back } => {

@@ -150,6 +150,12 @@ function outcome(report) {
   return report.outcome === 'promoted' ? what : `${what}, ${OUTCOMES[report.outcome] ?? report.outcome}`;
 }
 
+/** @param {NonNullable<Report['client_transactions']>} counts */
+function clientTransactions({ answered = 0, replayed = 0, given_up = 0, unknown = 0 }) {
+  const decided = `${number(answered)} answered, ${number(replayed)} replayed, ${number(given_up)} given up`;
+  return `${decided}, ${number(unknown)} with an unknown outcome`;
+}
+
 /** @param {Report} report */
 export function reportTitle(report) {
   const what = outcome(report);
@@ -173,6 +179,7 @@ export function reportBody(report, parts) {
       pair('Took', millis(report.took_ms)),
       isNumber(report.outage_at_most_ms) &&
         pair('Clients could not write', `for at most ${duration(report.outage_at_most_ms)}`),
+      report.client_transactions && pair('Client transactions', clientTransactions(report.client_transactions)),
       pair('Term', number(report.term)),
       pair('Old primary', report.old_primary ?? 'none'),
       pair(report.outcome === 'promoted' ? 'New primary' : 'Candidate', report.node),

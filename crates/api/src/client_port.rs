@@ -1,5 +1,6 @@
 //! Requests between agents about their client ports.
 
+use crate::CommitQuestion;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use xenon_election::Term;
@@ -106,4 +107,15 @@ pub enum SessionQuestion {
     Threads(ThreadReport),
     /// Asks for the sessions that the agent's port has closed when the primary of this term was replaced.
     Closed(Term),
+    /// L9: asks the leader for the outcome of a commit.
+    Commit {
+        /// The host and port of the leader's server, as far as the port knows.
+        server: (String, u16),
+        /// The commit.
+        commit: CommitQuestion,
+    },
+    /// Asks the agent of the server with this host and port what a statement must avoid to be sent again.
+    Hazards(String, u16),
+    /// Asks what has become of the port's transactions on the last primary before this term.
+    Transactions(Term),
 }

@@ -125,6 +125,21 @@ pub enum Response {
         /// One entry for each reason.
         closed: Vec<ClosedSessions>,
     },
+    /// To [`Request::Session`], for a commit.
+    Commit {
+        /// The commit's outcome.
+        outcome: crate::CommitOutcome,
+    },
+    /// To [`Request::Session`], for a server.
+    Hazards {
+        /// The server's objects that matter.
+        hazards: crate::ReplayHazards,
+    },
+    /// To [`Request::Session`], for the transactions before a term.
+    Transactions {
+        /// The numbers so far.
+        counts: crate::TransactionCounts,
+    },
     /// To [`Request::DrainClients`] with `pass`, while the port has not drained.
     Draining {
         /// The client hosts whose open work makes no progress.

@@ -1,6 +1,6 @@
 //! Reports of failovers and handovers, kept on disk.
 
-use crate::{CauseCode, Event, TaskCode};
+use crate::{CauseCode, Event, TaskCode, TransactionCounts};
 use serde::{Deserialize, Serialize};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
@@ -37,6 +37,9 @@ pub struct Report {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "aftermath")]
     pub follow_up: Vec<String>,
+    /// The transactions that were under way at the client ports, as far as they were decided within a minute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_transactions: Option<TransactionCounts>,
 }
 
 impl Report {

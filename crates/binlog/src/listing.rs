@@ -39,9 +39,30 @@ impl ListedEvent {
         }
     }
 
-    pub(crate) fn gtid(&self) -> Option<Gtid> {
+    /// Returns the GTID of the transaction that this event begins.
+    #[must_use]
+    pub fn gtid(&self) -> Option<Gtid> {
         let (_, EventClass::Gtid(event)) = self.class()? else { return None };
         event.gtid
+    }
+
+    /// Returns the name that a `SAVEPOINT` statement sets. Its quotes depend on the session's settings.
+    #[must_use]
+    pub fn savepoint(&self) -> Option<&str> {
+        if !matches!(self.kind.as_str(), "Query" | "Query_compressed") {
+            return None;
+        }
+        let (_, name) = self.info.rsplit_once("SAVEPOINT ")?;
+        Some(name.trim_matches(['`', '"']))
+    }
+
+    /// Returns the offset from which a listing continues without a gap. It repeats the last event, or the whole last
+    /// compressed transaction, whose inner events have no offsets of their own.
+    #[must_use]
+    pub fn resume_at(page: &[ListedEvent]) -> Option<u64> {
+        let mut last_transaction = page.iter().rev().take_while(|event| event.gtid().is_none());
+        let payload = last_transaction.find(|event| event.kind == "Transaction_payload");
+        payload.or(page.last()).map(|event| event.start)
     }
 
     pub(crate) fn table_changes(&self) -> Vec<TableChange> {

@@ -1,7 +1,7 @@
 //! The typed configuration: every key, its unit and its default.
 
 use crate::address::{Endpoint, ListenAddress};
-use crate::keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
+use crate::keywords::{Continuity, FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
 use crate::period::{Milliseconds, Period, TimeOfDay};
 use crate::secret::{self, ClusterSecret, ClusterSecretSource, Secret, SecretNotRead};
 use crate::section::{Section, section};
@@ -246,6 +246,9 @@ section! {
         /// While this node knows no leader, its read port uses the local server and `/ready` keeps passing. A node that is
         /// cut off from a working cluster then serves ever older data.
         "read-without-primary" read_without_primary: bool = false,
+        /// What the port continues after a crash of the primary: `off`, `transactions` (reads, open transactions and their
+        /// commits) or `all` (also autocommit writes). Unless it is `off`, commits have a `SAVEPOINT` in the binary log.
+        "continuity" continuity: Continuity = Continuity::Off,
         /// Maximum number of connections, for both ports together.
         "max-connections" max_connections: u32 = 2000,
         /// PEM file with the certificate for clients; together with `tls-key`. By default the agent generates one at

@@ -84,6 +84,26 @@ impl FencePolicy {
     }
 }
 
+/// The work that the client port continues after a crash of the primary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Continuity {
+    /// None.
+    Off,
+    /// Reads, open transactions and their commits.
+    Transactions,
+    /// Also single writes with autocommit.
+    All,
+}
+
+impl Continuity {
+    const KEYWORDS: [(&'static str, Self); 3] =
+        [("off", Self::Off), ("transactions", Self::Transactions), ("all", Self::All)];
+
+    fn as_str(self) -> &'static str {
+        keyword_of(self, &Self::KEYWORDS)
+    }
+}
+
 /// The kind of a webhook's receiver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WebhookService {
@@ -160,6 +180,7 @@ macro_rules! word_field {
     };
 }
 
+word_field!(Continuity, "Continuity");
 word_field!(FencePolicy, "FencePolicy");
 word_field!(WebhookService, "WebhookService");
 word_field!(LogLevel, "LogLevel");

@@ -57,7 +57,7 @@ pub use file::{
 };
 pub use finding::{Finding, Findings, Place, Severity};
 pub use keyring::{Credential, Key, Keyring};
-pub use keywords::{FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
+pub use keywords::{Continuity, FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
 pub use legacy_peers::{LegacyPeers, LegacyPeersError, legacy_peers};
 pub use local_member::LocalMemberError;
 pub use locate::{DEFAULT_PATH, ENVIRONMENT, LocateError, PACKAGE_HOLD, POINTER, locate};

@@ -147,6 +147,7 @@ client.wait=10000
 client.drain=2000
 client.stop-delay=0
 client.read-without-primary=false
+client.continuity=off
 client.max-connections=2000
 client.tls-cert=
 client.tls-key=

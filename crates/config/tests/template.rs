@@ -69,7 +69,9 @@ fn generates_minimal_file() {
   "client": {
     // Clients reach the primary at this port of any node, and a replica to read from at the other.
     "listen": ":6446",
-    "read-listen": ":6447"
+    "read-listen": ":6447",
+    // Transactions continue after a crash of the primary. Readers of the binary log then see a SAVEPOINT in each.
+    "continuity": "transactions"
   },
 
   "backup": {

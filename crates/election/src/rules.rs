@@ -124,6 +124,10 @@ pub enum Rule {
     RefuseRecalledGrants,
     /// L8: a restarted agent assumes that its predecessor has backed and granted leases.
     InheritPromises,
+    /// L9: a leader tells the outcome of a commit only when its marker is acknowledged.
+    AnswerAfterMarker,
+    /// L9: only the leader of a later term tells the outcome of a commit.
+    AnswerInLaterTerm,
 }
 
 impl Rules {

@@ -20,6 +20,7 @@ mod adoption;
 mod applier_tables;
 mod client;
 mod client_activity;
+mod commit_tags;
 mod commits;
 mod connections;
 mod control;
@@ -67,6 +68,7 @@ mod wake;
 pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use administrators::{Administrator, AdministratorRole, reset_script};
 pub use client::MysqlClient;
+pub use commit_tags::TagSearch;
 pub use control::{
     Applied, Control, Ended, Frozen, MarkerWritten, PasswordChange, PausedScheduler, ReadOnlyOutcome,
     RepairProgress, RescueFiles, SEMI_SYNC_TIMEOUT_MS, StillWriting, Stopped,

@@ -34,9 +34,9 @@ const RETENTION_QUERY: &str = "SELECT @@global.log_bin_basename, @@global.binlog
      (SELECT VARIABLE_SOURCE FROM performance_schema.variables_info WHERE VARIABLE_NAME = 'binlog_expire_logs_seconds')";
 
 /// A file of the server's list.
-struct File {
-    name: String,
-    bytes: u64,
+pub(crate) struct File {
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
     /// Set if the file is read from disk.
     path: Option<PathBuf>,
 }
@@ -166,7 +166,7 @@ async fn count_expired(
     Ok((count, (count < files.len()).then_some(seconds)))
 }
 
-async fn list(link: &mut Link, until: Instant) -> Result<Vec<File>, SqlError> {
+pub(crate) async fn list(link: &mut Link, until: Instant) -> Result<Vec<File>, SqlError> {
     if link.dialect().is_mariadb() {
         return list_on_disk(link, until).await;
     }

@@ -15,6 +15,7 @@ pub mod certificate;
 mod clone_deadlock;
 mod commit_clock;
 mod commit_groups;
+pub mod commit_search;
 mod commits;
 mod connections;
 mod crash_loss;

@@ -39,6 +39,9 @@ pub(crate) fn write(
 ) -> Result<()> {
     write_private(&node.defaults_file(), &option_file(node, base, settings))?;
     write_private(&node.config(), &configuration(node, accounts, base, settings)?)?;
+    if settings.has_client_ports {
+        write_private(&node.port_login(), &port_login(node, &accounts.app))?;
+    }
     write_private(&node.admin_login(), &login(node, &accounts.admin))?;
     write_private(&node.app_login(), &login(node, &accounts.app))
 }
@@ -171,7 +174,7 @@ fn configuration(
     if settings.has_client_ports
         && let Some(sections) = config.as_object_mut()
     {
-        let client = serde_json::json!({ "listen": node.clients(), "read-listen": node.readers() });
+        let client = serde_json::json!({ "listen": node.clients(), "read-listen": node.readers(), "continuity": "transactions" });
         sections.insert("client".to_owned(), client);
     }
     let names =
@@ -199,6 +202,12 @@ fn login(node: &Node, account: &Account) -> String {
         "[client]\nuser={}\npassword={}\nhost={}\nport={}\n",
         account.user, account.password, node.address, node.mysql_port
     )
+}
+
+fn port_login(node: &Node, account: &Account) -> String {
+    let clients = node.clients();
+    let (host, port) = clients.rsplit_once(':').unwrap_or_default();
+    format!("[client]\nuser={}\npassword={}\nhost={host}\nport={port}\n", account.user, account.password)
 }
 
 /// Atomically replaces a file with one that only its owner can read.

@@ -130,6 +130,11 @@ impl Node {
         self.dir.join("app.cnf")
     }
 
+    /// Option file with which a client program logs in as the application, through the node's client port.
+    pub fn port_login(&self) -> PathBuf {
+        self.dir.join("port.cnf")
+    }
+
     /// Returns the agent process, if it is running.
     pub fn agent(&self) -> Option<Process> {
         Process::with_argument("xenon", self.config().as_os_str()).into_iter().next()

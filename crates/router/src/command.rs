@@ -1,6 +1,6 @@
 //! A client's command.
 
-use crate::link::{HEADER, Head, PAYLOAD_MAX};
+use crate::link::{HEADER, Head, PAYLOAD_MAX, header};
 use crate::reply::Shape;
 use crate::sql::{Kind, Statement};
 use bytes::BytesMut;
@@ -47,6 +47,21 @@ pub(crate) struct Command {
 impl Command {
     pub(crate) fn new(head: Head, packet: BytesMut) -> Command {
         Command { code: head.first, packet, number: head.number, statement: None, prepared: None }
+    }
+
+    /// Builds a command that fits one packet.
+    pub(crate) fn of_payload(payload: &[u8]) -> Command {
+        let mut packet = BytesMut::from(&header(payload.len(), 0)[..]);
+        packet.extend_from_slice(payload);
+        let first = payload.first().copied().unwrap_or_default();
+        Command::new(Head { len: payload.len(), number: 0, first }, packet)
+    }
+
+    /// Returns whether the command opens a cursor, or fetches from one.
+    pub(crate) fn uses_cursor(&self) -> bool {
+        const CURSOR_TYPES: u8 = 0b111;
+        self.code == FETCH
+            || self.code == EXECUTE && self.argument().get(4).is_some_and(|flags| flags & CURSOR_TYPES != 0)
     }
 
     pub(crate) fn argument(&self) -> &[u8] {

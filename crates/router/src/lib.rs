@@ -13,6 +13,7 @@
 //! | `reason`, `closings` | explain and count the sessions that cannot move |
 //! | `login` | relay a client's login, and repeat it on another server |
 //! | `session` | relay commands; drain, move or close one session |
+//! | `continuity` | record transactions and tag commits, so that they survive a crash |
 //! | `state` | read session state from one server and restore it on another |
 //! | `sql` | find out from a statement which state the server must be asked for |
 //! | `stored_objects` | find out which state views, triggers, routines and column defaults use |
@@ -21,6 +22,7 @@
 
 mod closings;
 mod command;
+mod continuity;
 mod drain;
 mod errors;
 #[doc(hidden)]
@@ -46,6 +48,7 @@ mod threads;
 mod tls;
 
 pub use closings::ByReason;
+pub use continuity::Continuity;
 pub use lease::{Lease, lease_clock};
 pub use listener::{Counts, Options, Router};
 pub use login::AgentAccount;

@@ -1,5 +1,6 @@
 //! Buffered reading and writing of MySQL packets on a client or server connection.
 
+use crate::continuity::Digest;
 use bytes::{Buf, BytesMut};
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
@@ -222,10 +223,24 @@ impl AsyncWrite for PrefixedStream {
 
 /// Forwards the next packet of any size. A short packet stays buffered until the next flush.
 pub(crate) async fn relay(from: &mut Link, to: &mut Link, head: Head) -> Result<(), Broken> {
+    relay_and_digest(from, to, head, None).await
+}
+
+/// Like [`relay`], and adds the packet to the digest.
+pub(crate) async fn relay_and_digest(
+    from: &mut Link,
+    to: &mut Link,
+    head: Head,
+    mut digest: Option<&mut Digest>,
+) -> Result<(), Broken> {
     let mut left = HEADER + head.len;
     loop {
         let part = left.min(from.input.len());
-        to.output.extend_from_slice(from.input.get(..part).unwrap_or_default());
+        let bytes = from.input.get(..part).unwrap_or_default();
+        if let Some(digest) = &mut digest {
+            digest.add(bytes);
+        }
+        to.output.extend_from_slice(bytes);
         from.input.advance(part);
         left -= part;
         if to.output.len() >= WRITE_BUFFER_BYTES {

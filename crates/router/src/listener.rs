@@ -1,6 +1,7 @@
 //! Accepts clients, and holds the state that their sessions share.
 
 use crate::closings::{ByReason, Closings};
+use crate::continuity::{Continuity, PortContinuity};
 use crate::drain::Pass;
 use crate::errors::{before_greeting, error};
 use crate::link::Link;
@@ -22,7 +23,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
-use xenon_api::LockReport;
+use xenon_api::{CommitStamp, LockReport, TransactionCounts};
 
 /// The pause after a failed accept. The usual cause, a lack of file descriptors, would make an immediate retry fail.
 const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -49,6 +50,8 @@ pub struct Options {
     pub proxy_protocol: bool,
     /// Clients on other hosts may use accounts that are restricted to this node's address.
     pub allow_node_accounts: bool,
+    /// The work that continues after the loss of a server.
+    pub continuity: Continuity,
     /// The account with which password hashes and the definitions of stored objects are read.
     pub agent_account: Option<AgentAccount>,
     /// The other agents.
@@ -68,6 +71,10 @@ pub struct Counts {
     pub lost: u64,
     /// Sessions that were closed because they could not move.
     pub closed: ByReason,
+    /// Transactions whose server was lost.
+    pub transactions: TransactionCounts,
+    /// The memory that the recordings of open transactions use, in bytes.
+    pub recorded_bytes: u64,
 }
 
 #[derive(Debug, Default)]
@@ -104,6 +111,7 @@ pub(crate) struct Shared {
     pub(crate) counts: Counters,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) closings: Closings,
+    pub(crate) continuity: PortContinuity,
     pub(crate) locks: Locks,
     pub(crate) readers: Readers,
     pub(crate) writers: Writers,
@@ -136,6 +144,7 @@ impl Router {
             counts: Counters::default(),
             sessions: Arc::new(Sessions::new()),
             closings: Closings::default(),
+            continuity: PortContinuity::new(),
             locks: Locks::default(),
             readers: Readers::default(),
             writers: Writers::new(),
@@ -164,7 +173,19 @@ impl Router {
             repeated: counts.repeated.load(Ordering::Relaxed),
             lost: counts.lost.load(Ordering::Relaxed),
             closed: self.shared.closings.total(),
+            transactions: self.shared.continuity.tally.total(),
+            recorded_bytes: self.shared.continuity.budget.used_bytes() as u64,
         }
+    }
+
+    /// L9: sets the stamp for new commits, while the primary of `term` is open.
+    pub fn set_stamp(&self, term: u64, stamp: CommitStamp) {
+        self.shared.continuity.set_stamp(term, stamp);
+    }
+
+    /// Returns what has become of the transactions on the last primary before `term`, if this port has known one.
+    pub fn transactions_before(&self, term: u64) -> Option<TransactionCounts> {
+        self.shared.continuity.tally.before(term)
     }
 
     /// Returns the sessions of the write port that the replacement of this term's primary has closed so far. A session

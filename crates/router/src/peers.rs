@@ -3,7 +3,7 @@
 use crate::routes::Target;
 use std::net::IpAddr;
 use std::pin::Pin;
-use xenon_api::{LockReport, ThreadReport};
+use xenon_api::{CommitOutcome, CommitQuestion, LockReport, ReplayHazards, ThreadReport};
 
 /// An answer from another agent, or `None` if none has given one before its deadline.
 pub type PeerAnswer<'a, T> = Pin<Box<dyn Future<Output = Option<T>> + Send + 'a>>;
@@ -24,6 +24,12 @@ pub trait Peers: Send + Sync {
 
     /// Tells a server's own agent that a session of this user writes with `sql_log_bin=0`.
     fn report_unlogged_write(&self, server: &Target, user: String) -> PeerAnswer<'_, ()>;
+
+    /// L9: asks the agent of this primary whether a commit of an earlier term has happened.
+    fn commit_outcome(&self, primary: &Target, commit: CommitQuestion) -> PeerAnswer<'_, CommitOutcome>;
+
+    /// Asks a server's own agent what a statement must avoid to be sent again.
+    fn replay_hazards(&self, server: &Target) -> PeerAnswer<'_, ReplayHazards>;
 
     /// Returns the address from which this host reaches the other members, unless it is a loopback address.
     fn own_address(&self) -> Option<IpAddr>;

@@ -44,6 +44,8 @@ enum Next {
 
 /// The type of the session tracker's entry that `session_track_state_change` adds.
 const STATE_CHANGE: u8 = 2;
+/// The types of the entries with a transaction's characteristics and its state.
+const TRANSACTION_TRACKERS: [u8; 2] = [4, 5];
 
 /// An OK or EOF packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +99,24 @@ impl<'a> OkPacket<'a> {
         })
     }
 
+    /// Returns the bytes with the number of rows and the insert id.
+    pub(crate) fn counts(&self) -> &'a [u8] {
+        self.prefix
+    }
+
+    /// Turns the reply to a write in a transaction into the one that autocommit gives. `commit` adds its tracker entries.
+    pub(crate) fn with_autocommit(&self, commit: Option<&OkPacket<'_>>) -> Vec<u8> {
+        let mut tracked = Vec::new();
+        let entries = self.entries().chain(commit.into_iter().flat_map(OkPacket::entries));
+        for (kind, data) in entries.filter(|(kind, _)| !TRANSACTION_TRACKERS.contains(kind)) {
+            tracked.push(kind);
+            tracked.put_lenenc_str(data);
+        }
+        let status = self.status.difference(StatusFlags::SERVER_STATUS_IN_TRANS);
+        let warnings = self.warnings.saturating_add(commit.map_or(0, |commit| commit.warnings));
+        OkPacket { status, warnings, tracked: Some(&tracked), ..*self }.for_client(Tracking::All)
+    }
+
     fn entries(&self) -> impl Iterator<Item = (u8, &'a [u8])> {
         let mut rest = ParseBuf(self.tracked.unwrap_or_default());
         std::iter::from_fn(move || Some((rest.checked_eat_u8()?, rest.checked_eat_lenenc_str()?)))
@@ -148,6 +168,18 @@ pub(crate) struct Summary {
     pub(crate) has_several_results: bool,
     /// The result of a statement that only asks for a lock is 0 or NULL.
     pub(crate) refuses_lock: bool,
+    pub(crate) followed_by: FollowedBy,
+}
+
+/// A command that the port has run after the client's, and that has changed its diagnostics.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum FollowedBy {
+    #[default]
+    Nothing,
+    /// COM_SET_OPTION, after a COMMIT.
+    SetOption,
+    /// COMMIT or ROLLBACK, after an autocommit write.
+    EndOfTransaction,
 }
 
 /// The reply to a successful COM_STMT_PREPARE.

@@ -25,6 +25,8 @@ const PAUSE_FACTOR: u32 = 20;
 const RESCAN_WAIT: Duration = Duration::from_millis(100);
 const FIRST_SCAN_WAIT: Duration = Duration::from_secs(2);
 
+pub(crate) const SYSTEM_SCHEMAS: &str = "'information_schema', 'mysql', 'performance_schema', 'sys'";
+
 /// Tables of `information_schema`, with the prefix of their schema and name columns, and the column with the definition.
 const SOURCES: [(&str, &str, &str); 4] = [
     ("views", "table", "view_definition"),
@@ -113,7 +115,7 @@ async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
         format!(
             "SELECT '{table}', CAST({prefix}_schema AS BINARY), CAST({prefix}_name AS BINARY), CAST({definition} AS BINARY) \
              FROM information_schema.{table} WHERE {definition} <> 'NULL' \
-             AND {prefix}_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')"
+             AND {prefix}_schema NOT IN ({SYSTEM_SCHEMAS})"
         )
     });
     let mut server = with_deadline(Box::pin(account.log_in())).await?;
@@ -136,7 +138,7 @@ async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
 }
 
 /// Reads a definition that `information_schema` hides. MySQL 8.0.20 shows it there only to the view's definer.
-async fn show_view(server: &mut Server, schema: &str, name: &str) -> Result<String, Failure> {
+pub(crate) async fn show_view(server: &mut Server, schema: &str, name: &str) -> Result<String, Failure> {
     let [schema, name] = [schema, name].map(|part| part.replace('`', "``"));
     match server.query(&format!("SHOW CREATE VIEW `{schema}`.`{name}`")).await {
         Ok(answer) => answer.values().map(|[_, statement, _, _]| text(statement)),
@@ -146,7 +148,7 @@ async fn show_view(server: &mut Server, schema: &str, name: &str) -> Result<Stri
     }
 }
 
-fn text(value: Value<'_>) -> String {
+pub(crate) fn text(value: Value<'_>) -> String {
     String::from_utf8_lossy(value.bytes.unwrap_or_default()).into_owned()
 }
 

@@ -159,6 +159,7 @@ impl World {
         }
         self.check_throttle(at);
         self.archive_commits(at);
+        self.answer_commits(at);
         self.record_state(at);
     }
 

@@ -17,6 +17,7 @@ impl World {
             _ if self.awaits_primary.is_some() => self.check_no_dead_end(healed),
             None if self.now > healed + 3 * SECOND => {
                 self.settled = Some(self.now);
+                self.check_outcomes();
                 return self.log_event(0, "settled", || "all is well".to_owned());
             }
             Some(what) if self.now > healed + RECOVERY_TIMEOUT => {

@@ -8,6 +8,7 @@ mod i14_import;
 mod i15_current_reads;
 mod i16_recovery_bound;
 mod i17_advice_works;
+mod i18_outcomes;
 mod i1_one_leader;
 mod i2_i3_acknowledged;
 mod i4_identity;
@@ -37,7 +38,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I17, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I18, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,
@@ -57,6 +58,7 @@ pub(crate) struct History {
     /// The transactions that clients have written on replicas.
     pub(crate) written_on_replicas: GtidSet,
     archive: i9_archive::Archive,
+    pub(crate) outcomes: i18_outcomes::Outcomes,
     harm: i11_no_harm::Harm,
     pub(crate) health: i12_healthy::HealthClaim,
     /// I16: how long a sound majority has not served, since the last fault began or ended.

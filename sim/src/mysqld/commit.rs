@@ -41,6 +41,7 @@ impl World {
         let tx = Tx { gtid, content: self.contents, term };
         self.writers.on_write(client, &tx);
         self.check_open(at);
+        self.stamp_commit(client, tx);
         self.append(at, tx, Waiter::Client { client, turn });
         Write::UnderWay
     }

@@ -83,6 +83,7 @@ impl World {
     pub(crate) fn acknowledge_to_client(&mut self, at: usize, client: usize, turn: u64, tx: &Tx) {
         self.check_ok(at, tx);
         if self.clients[client].turn == turn && self.clients[client].waiting {
+            self.history.outcomes.on_acknowledged(tx);
             match self.on_writer_commit(at, client) {
                 Some(pause) => self.next_turn_after(client, pause),
                 // The model charges the delay of flow control to the client after its commit.

@@ -1,4 +1,4 @@
-//! Sessions on the client port survive a crash of the primary, and get an error if their transaction was lost.
+//! Sessions on the client port survive a crash of the primary, and so does a transaction whose replay gives the same replies.
 
 use anyhow::{Result, ensure};
 use xenon_testkit::{Fault, FaultTarget};
@@ -13,6 +13,10 @@ async fn sessions_survive_primary_crash() -> Result<()> {
     run(&mut quiet, "CREATE TABLE kept (id INT AUTO_INCREMENT PRIMARY KEY, n INT)").await?;
     run(&mut quiet, "SET SESSION sql_mode = 'ANSI_QUOTES', time_zone = '+03:00'").await?;
     run(&mut quiet, "INSERT INTO kept (n) VALUES (7)").await?;
+    let mut replayed = connect(cluster, &port, true).await?;
+    run(&mut replayed, "BEGIN").await?;
+    run(&mut replayed, "UPDATE kept SET n = n + 10 WHERE id = 1").await?;
+    // The next insert takes the id that this one has generated.
     let mut busy = connect(cluster, &port, true).await?;
     run(&mut busy, "BEGIN").await?;
     run(&mut busy, "INSERT INTO kept (n) VALUES (8)").await?;
@@ -30,12 +34,13 @@ async fn sessions_survive_primary_crash() -> Result<()> {
         code(run(&mut busy, "INSERT INTO kept (n) VALUES (10)").await)? == 1213,
         "its transaction is gone"
     );
+    run(&mut replayed, "COMMIT").await?;
     run(&mut busy, "ROLLBACK").await?;
     run(&mut busy, "INSERT INTO kept (n) VALUES (11)").await?;
     ensure!(run(&mut tied, "SELECT * FROM mine").await.is_err(), "its table is gone, and so is the session");
     let rows: String = value(&mut new, "SELECT GROUP_CONCAT(n ORDER BY id) FROM kept").await?;
-    ensure!(rows == "7,9,11", "{rows}");
-    drop((quiet, busy, tied, new));
+    ensure!(rows == "17,9,11", "{rows}");
+    drop((quiet, replayed, busy, tied, new));
     let mut story = story;
     story.heal(struck).await?;
     story.end_with_returned(leader).await?;

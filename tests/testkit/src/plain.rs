@@ -31,6 +31,20 @@ impl PlainServer {
     /// # Errors
     /// The server does not start. The error includes its log.
     pub fn start(base: &Installation) -> Result<Self> {
+        Self::start_with(base, &["--skip-log-bin"])
+    }
+
+    /// Like [`PlainServer::start`], with a row-based binary log and GTIDs.
+    ///
+    /// # Errors
+    /// The server does not start.
+    pub fn start_with_binary_log(base: &Installation) -> Result<Self> {
+        let log = ["--log-bin=binlog", "--server-id=1", "--binlog-format=ROW", "--sync-binlog=0"];
+        let gtids = ["--loose-gtid-mode=ON", "--loose-enforce-gtid-consistency=ON"];
+        Self::start_with(base, &[&log[..], &gtids, &["--log-bin-trust-function-creators=ON"]].concat())
+    }
+
+    fn start_with(base: &Installation, options: &[&str]) -> Result<Self> {
         let (directory, block) =
             (tempfile::Builder::new().prefix("xenon-plain-").tempdir()?, AddressBlock::on_loopback()?);
         let path = directory.path();
@@ -43,7 +57,8 @@ impl PlainServer {
             Flavor::MariaDb => "innodb-log-file-size",
         };
         let child = Command::new(&base.mysqld)
-            .args(["--no-defaults", "--skip-name-resolve", "--skip-log-bin", "--loose-mysqlx=0"])
+            .args(["--no-defaults", "--skip-name-resolve", "--loose-mysqlx=0"])
+            .args(options)
             .args(["--innodb-flush-log-at-trx-commit=0", "--loose-mysql-native-password=ON"])
             .arg(format!("--{redo_option}={REDO_CAPACITY}"))
             .arg(format!("--basedir={}", base.dir.display()))

@@ -9,10 +9,11 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 use xenon_api::{Reply, Request};
-use xenon_testkit::{Flavor, LocalCluster};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, Story, make_private, options_of};
 
-const TABLES: &str = r#"CREATE TABLE app.debits (id SERIAL PRIMARY KEY, client TEXT);
+/// The keys are generated, so that a repeated insert shows. A driver does not see a debit's key, so a replay can succeed.
+const TABLES: &str = r#"CREATE TABLE app.debits (id CHAR(36) DEFAULT (UUID()) PRIMARY KEY, client TEXT);
     CREATE TABLE app.credits (id SERIAL PRIMARY KEY, client TEXT, memo BLOB);
     CREATE TABLE app.documents (id INT PRIMARY KEY, body JSON);
     INSERT INTO app.documents VALUES (1, '{"sizes": [1, 2.5]}')"#;
@@ -58,6 +59,7 @@ async fn run_drivers(flavor: Flavor) -> Result<()> {
     admin.run("SET GLOBAL sql_mode = DEFAULT", HEALS).await?;
     test.transfer_across_switchovers().await?;
     test.compare_interruptions().await?;
+    test.continue_transfers_after_a_crash().await?;
     test.retry_lost_transfers().await?;
     test.check_stored_transfers().await;
     test.failures.extend(on_each(&mut test.clients, "exit", Client::stop).await);
@@ -171,9 +173,30 @@ impl DriverTest {
         Ok(())
     }
 
-    /// A handover, which skips the checks of a switchover, cuts open transactions.
+    async fn continue_transfers_after_a_crash(&mut self) -> Result<()> {
+        let port = self.story.cluster.node(1)?.clients();
+        let begin = async |client: &mut Client| {
+            client.run_at("connect", &port).await?;
+            client.run("debit").await.map(drop)
+        };
+        self.failures.extend(on_each(&mut self.clients, "open transaction", begin).await);
+        let crash = self.story.strike(Fault::Kill(self.primary, FaultTarget::Mysqld)).await?;
+        let finish = async |client: &mut Client| {
+            client.run("credit").await?;
+            client.commits += 1;
+            Ok(())
+        };
+        self.failures.extend(on_each(&mut self.clients, "crash", finish).await);
+        self.story.heal(crash).await?;
+        self.primary = self.story.cluster.wait_all_following(2, HEALS).await?.value;
+        Ok(())
+    }
+
+    /// A handover, which skips the checks of a switchover, cuts open transactions. A MyISAM table prevents their replay.
     /// The connections are new, so that Connector/J has yet to prepare the credit.
     async fn retry_lost_transfers(&mut self) -> Result<()> {
+        let mut admin = self.story.cluster.admin(self.primary).await?;
+        admin.run("CREATE TABLE app.unsafe (id INT PRIMARY KEY) ENGINE = MyISAM", HEALS).await?;
         let port = self.story.cluster.node(2)?.clients();
         let begin = async |client: &mut Client| {
             client.run_at("connect", &port).await?;

@@ -68,10 +68,13 @@ pub(crate) fn encrypted_mysql(mut options: Options) -> Result<Option<(LocalClust
 
 /// Creates a cluster with `encrypt_binlog=ON`, and the directory of its key.
 pub(crate) fn encrypted_mariadb() -> Result<(LocalCluster, TempDir)> {
+    encrypted_mariadb_with(options_of(Flavor::MariaDb, 3)?)
+}
+
+pub(crate) fn encrypted_mariadb_with(mut options: Options) -> Result<(LocalCluster, TempDir)> {
     let dir = tempfile::tempdir()?;
     let keys = dir.path().join("keys");
     std::fs::write(&keys, format!("1;{}\n", "5a".repeat(32)))?;
-    let mut options = options_of(Flavor::MariaDb, 3)?;
     options.server_lines.extend([
         "plugin_load_add=file_key_management".to_owned(),
         format!("file_key_management_filename={}", keys.display()),

@@ -1,6 +1,7 @@
 //! State shared by all IO tasks: the config, clients for mysqld and other agents, and the channel to the node.
 
 use super::bootstrap::Bootstrap;
+use super::commit_outcomes::CommitOutcomes;
 use super::copy::ToolFailure;
 use super::installation::Installation;
 use super::port_threads::PortThreads;
@@ -44,6 +45,7 @@ pub(crate) struct Context {
     pub(crate) importer: Importer,
     pub(crate) installation: Installation,
     pub(super) port_threads: PortThreads,
+    pub(crate) commit_outcomes: CommitOutcomes,
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) replication_user: String,
     pub(crate) replication_tls: PeerTls,
@@ -83,6 +85,7 @@ impl Context {
             importer: Importer::default(),
             installation: Installation::default(),
             port_threads: PortThreads::new(),
+            commit_outcomes: CommitOutcomes::default(),
             inputs,
             replication_user: config.replication.user.clone(),
             login_probes: xenon_mysql::LoginProbes::default(),

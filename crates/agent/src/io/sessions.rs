@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 use xenon_api::{
-    ClosedSessions, LockReport, Reply, Request, Response, ServerThread, SessionQuestion, ThreadReport,
+    ClosedSessions, CommitOutcome, CommitQuestion, LockReport, ReplayHazards, Reply, Request, Response,
+    ServerThread, SessionQuestion, ThreadReport,
 };
 use xenon_config::{Config, Endpoint};
 use xenon_election::NodeId;
@@ -16,6 +17,10 @@ use xenon_router::{AgentAccount, PeerAnswer, Peers, Router, Target};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Limits the questions in flight, so that many sessions cannot crowd out other calls between agents.
 static QUESTIONS: Semaphore = Semaphore::const_new(2);
+/// The deadline of a question that makes another agent read its server's log or its list of tables.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(8);
+/// Limits the questions about commits likewise. The leader answers them one by one.
+static COMMIT_QUESTIONS: Semaphore = Semaphore::const_new(2);
 
 pub(crate) fn agent_account(config: &Config) -> AgentAccount {
     let mysql = &config.mysql;
@@ -37,6 +42,16 @@ impl Members {
 
     async fn ask(&self, question: SessionQuestion) -> Option<Response> {
         self.first_answer(Request::Session { question }).await
+    }
+
+    async fn ask_leader(&self, question: SessionQuestion) -> Option<Reply> {
+        let leader = self.leader.borrow().clone()?;
+        match self.context.ask(&leader, Request::Session { question }, SEARCH_TIMEOUT).await {
+            Err(error) if error.is_unsupported() => {
+                Some(Reply::refused("the leader's agent is older", "upgrade it"))
+            }
+            reply => reply.ok(),
+        }
     }
 
     /// Asks all members and returns the first answer.
@@ -110,6 +125,31 @@ impl Peers for Members {
         Box::pin(async move { self.first_answer(request).await.map(drop) })
     }
 
+    fn commit_outcome(&self, primary: &Target, commit: CommitQuestion) -> PeerAnswer<'_, CommitOutcome> {
+        let question = SessionQuestion::Commit { server: (primary.host.clone(), primary.port), commit };
+        Box::pin(async move {
+            let _permit = COMMIT_QUESTIONS.acquire().await.ok()?;
+            match self.ask_leader(question).await? {
+                Reply::Ok(Response::Commit { outcome }) => Some(outcome),
+                _ => Some(CommitOutcome::Unknown),
+            }
+        })
+    }
+
+    fn replay_hazards(&self, server: &Target) -> PeerAnswer<'_, ReplayHazards> {
+        let question = SessionQuestion::Hazards(server.host.clone(), server.port);
+        let is_primary = server.term > 0;
+        Box::pin(async move {
+            let reply = if is_primary {
+                self.ask_leader(question).await?
+            } else {
+                Reply::Ok(self.ask(question).await?)
+            };
+            let Reply::Ok(Response::Hazards { hazards }) = reply else { return None };
+            Some(hazards)
+        })
+    }
+
     fn own_address(&self) -> Option<IpAddr> {
         self.others().iter().find_map(|node| {
             let endpoint: Endpoint = node.as_str().parse().ok()?;
@@ -152,7 +192,20 @@ pub(crate) async fn answer(
             context.port_threads.on_report(xenon_node::printable(who), report);
             return Reply::done("the threads are recorded");
         }
-        SessionQuestion::UserVariables(_) | SessionQuestion::Threads(_) => None,
+        SessionQuestion::Hazards(host, port) if is_own_server(&host, port) => {
+            context.port_account.replay_hazards().await.map(|hazards| Response::Hazards { hazards })
+        }
+        SessionQuestion::UserVariables(_) | SessionQuestion::Threads(_) | SessionQuestion::Hazards(..) => {
+            None
+        }
+        SessionQuestion::Commit { server, commit } if is_own_server(&server.0, server.1) => {
+            let outcome = context.commit_outcomes.answer(&context.mysql_client, &commit).await;
+            Some(Response::Commit { outcome })
+        }
+        SessionQuestion::Commit { .. } => Some(Response::Commit { outcome: CommitOutcome::Pending }),
+        SessionQuestion::Transactions(term) => router
+            .and_then(|router| router.transactions_before(term))
+            .map(|counts| Response::Transactions { counts }),
         SessionQuestion::Locks(report) => {
             if let Some(router) = router {
                 router.on_lock_report(report);

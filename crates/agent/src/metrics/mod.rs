@@ -95,6 +95,13 @@ fn render(measured: &AgentMetrics, health: Option<&Health>, format: Format) -> S
         }
         page.put(&names::CLIENTS_REPEATED, &[], clients.repeated);
         page.put(&names::CLIENTS_LOST, &[], clients.lost);
+        let xenon_api::TransactionCounts { answered, replayed, given_up, unknown } = clients.transactions;
+        for (outcome, count) in
+            [("answered", answered), ("replayed", replayed), ("given-up", given_up), ("unknown", unknown)]
+        {
+            page.put(&names::CLIENT_TRANSACTIONS, &[outcome], count);
+        }
+        page.put(&names::CLIENTS_RECORDED, &[], clients.recorded_bytes);
     }
     process::put(&mut page, measured.started_unix_ms);
     page.finish()

@@ -146,6 +146,8 @@ families! {
     CLIENTS_CLOSED: Counter "xenon_client_sessions_closed_total" ["reason"] "Sessions that the port has closed because they could not move. The page on the client port lists the reasons.";
     CLIENTS_REPEATED: Counter "xenon_client_statements_repeated_total" [] "Statements sent again since a server had refused them.";
     CLIENTS_LOST: Counter "xenon_client_statements_lost_total" [] "Statements whose server was lost while they ran: the client lost its connection.";
+    CLIENT_TRANSACTIONS: Counter "xenon_client_interrupted_transactions_total" ["outcome"] "Transactions whose server was lost, by outcome: answered (the port has confirmed the commit), replayed, given-up (error 1213), unknown (the connection was closed during the commit).";
+    CLIENTS_RECORDED: Gauge "xenon_client_recorded_bytes" [] "Memory for the recordings of open transactions; at most 64 MiB.";
 
     CPU: Counter "process_cpu_seconds_total" [] "Processor time that the agent has used.";
     RESIDENT: Gauge "process_resident_memory_bytes" [] "Memory of the agent that is in use.";

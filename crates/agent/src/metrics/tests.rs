@@ -179,6 +179,8 @@ pub(crate) fn full() -> AgentMetrics {
             repeated: 2,
             lost: 1,
             closed: [(xenon_router::PinReason::NamedLock, 2)].into(),
+            transactions: xenon_api::TransactionCounts { answered: 3, replayed: 12, given_up: 1, unknown: 0 },
+            recorded_bytes: 4096,
         }),
         failed_login_count: 3,
     }

@@ -3,7 +3,9 @@
 use super::event_files::REPORTS_MAX;
 use super::events::{Events, unix_ms};
 use std::collections::VecDeque;
-use xenon_api::{EventCode, EventKind, Reply, Report, ReportHead, ReportOutcome, Response, TimingStatus};
+use xenon_api::{
+    EventCode, EventKind, Reply, Report, ReportHead, ReportOutcome, Response, TimingStatus, TransactionCounts,
+};
 use xenon_election::NodeId;
 use xenon_node::{FollowUp, printable, timing_of};
 
@@ -36,6 +38,19 @@ impl Events {
             let mut reports = list.recent.reports.iter_mut().rev();
             let Some(report) = reports.find(|report| FollowUp::is_about(&report.head, &node)) else { return };
             follow_up.add_to(report, back, unix_ms());
+            report.clone()
+        };
+        self.event_store().report(&amended);
+    }
+
+    /// Replaces the counts of a recent report.
+    pub(crate) fn set_client_transactions(&self, id: &str, counts: TransactionCounts) {
+        let amended = {
+            let mut list = self.list();
+            let Some(report) = list.recent.reports.iter_mut().find(|report| report.head.id == id) else {
+                return;
+            };
+            report.client_transactions = Some(counts);
             report.clone()
         };
         self.event_store().report(&amended);
@@ -179,6 +194,7 @@ pub(super) mod tests {
             todo: Vec::new(),
             events: Vec::new(),
             follow_up: Vec::new(),
+            client_transactions: None,
         }
     }
 

@@ -170,7 +170,8 @@ fn explain(remedy: &Remedy) -> (String, &'static str) {
         ),
         Command::LeadWithErrant => (
             format!("let {node} lead with its errant transactions"),
-            "they become the cluster's, and commits that only the missing nodes have are lost",
+            "they become the cluster's, even if a client was told that they were rolled back, and commits that only the \
+             missing nodes have are lost",
         ),
         Command::ForceMajority { node } => {
             (format!("make {node} the primary"), "acknowledged commits may be lost")

@@ -200,6 +200,7 @@ impl Ending {
             todo,
             events: Vec::new(),
             follow_up: Vec::new(),
+            client_transactions: None,
         }
     }
 }

@@ -45,12 +45,47 @@ pub(super) struct Retry {
     attempts: u32,
     /// A primary has refused the command before.
     pub(super) was_refused: bool,
+    pub(super) interruption: Interruption,
+    /// The command has been sent again after an interruption.
+    pub(super) was_repeated: bool,
+}
+
+/// Whether a command has reached a server that was lost before it answered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Interruption {
+    None,
+    /// The command may have left something behind through a stored object.
+    Unchecked,
+    Harmless,
 }
 
 impl Retry {
     pub(super) fn new(context: &Context) -> Retry {
         let since = Instant::now();
-        Retry { since, until: since + context.shared.options.wait, attempts: 0, was_refused: false }
+        Retry {
+            since,
+            until: since + context.shared.options.wait,
+            attempts: 0,
+            was_refused: false,
+            interruption: Interruption::None,
+            was_repeated: false,
+        }
+    }
+
+    /// Starts the wait anew, because the command's own time on a server does not count.
+    pub(super) fn renew(&mut self, context: &Context) {
+        self.until = Instant::now() + context.shared.options.wait;
+    }
+
+    pub(super) fn on_interrupted(&mut self) {
+        self.interruption = Interruption::Unchecked;
+    }
+
+    pub(super) fn on_checked(&mut self) {
+        if self.interruption == Interruption::Unchecked {
+            self.interruption = Interruption::Harmless;
+            self.was_repeated = true;
+        }
     }
 
     pub(super) fn is_over(&self) -> bool {

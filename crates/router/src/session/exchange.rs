@@ -1,10 +1,12 @@
 //! Sends one command to the server and relays its reply.
 
+use super::commit::Doubt;
 use super::context::Context;
 use super::{End, Session};
 use crate::command::{Command, RESET_CONNECTION};
+use crate::continuity::Digest;
 use crate::errors::is_refusal;
-use crate::link::{Broken, HEADER, Head, Link, PAYLOAD_MAX, relay};
+use crate::link::{Broken, HEADER, Head, Link, PAYLOAD_MAX, relay, relay_and_digest};
 use crate::reply::{self, ERR, Reply, Shape, Summary, Tracking};
 use crate::routes::Target;
 use crate::sql::Kind;
@@ -21,6 +23,10 @@ pub(super) enum Outcome {
     Refused(Vec<u8>),
     /// The connection broke, or the lease ended, before the reply began.
     Broken,
+    /// The connection broke during an autocommit write, before the port sent its COMMIT.
+    Uncommitted,
+    /// The connection broke during a tagged COMMIT.
+    InDoubt(Box<Doubt>),
 }
 
 struct Exchange<'a> {
@@ -31,24 +37,30 @@ struct Exchange<'a> {
     state: &'a mut State,
     command: &'a mut Command,
     reply: Reply,
+    digest: Option<&'a mut Digest>,
     tracking: Tracking,
     intercepts_refusal: bool,
     has_reply: bool,
 }
 
 impl Session {
-    pub(super) async fn exchange(&mut self, command: &mut Command) -> Result<Outcome, End> {
-        let intercepts_refusal = self.recovers_from_refusal(command);
-        let server = self.server.as_mut().ok_or(End::ServerLeft)?;
-        let tracking = match self.handshake.capabilities.contains(CapabilityFlags::CLIENT_SESSION_TRACK) {
+    pub(super) fn tracking(&self) -> Tracking {
+        match self.handshake.capabilities.contains(CapabilityFlags::CLIENT_SESSION_TRACK) {
             false => Tracking::Nothing,
             true if self.state.client_tracks_changes => Tracking::All,
             true => Tracking::WithoutStateChange,
-        };
+        }
+    }
+
+    pub(super) async fn exchange(&mut self, command: &mut Command) -> Result<Outcome, End> {
+        let intercepts_refusal = self.recovers_from_refusal(command);
+        let tracking = self.tracking();
+        let server = self.server.as_mut().ok_or(End::ServerLeft)?;
         let mut exchange = Exchange {
             context: &self.context,
             target: &server.target,
             reply: Reply::new(command.shape(), server.capabilities),
+            digest: self.digest.as_deref_mut(),
             client: &mut self.client,
             server: &mut server.link,
             state: &mut self.state,
@@ -145,10 +157,12 @@ impl Exchange<'_> {
             column_count = self.server.front(9).await.map_err(|_| End::ServerLeft)?;
         }
         self.reply.on_forwarded(head, column_count);
-        relay(self.server, self.client, head).await.map_err(|broken| match broken {
-            Broken::From => End::ServerLeft,
-            Broken::To => End::ClientLeft,
-        })?;
+        relay_and_digest(self.server, self.client, head, self.digest.as_deref_mut()).await.map_err(
+            |broken| match broken {
+                Broken::From => End::ServerLeft,
+                Broken::To => End::ClientLeft,
+            },
+        )?;
         if self.reply.expects_file() {
             self.client.flush().await.map_err(|_| End::ClientLeft)?;
             let mut previous = 0;
@@ -173,7 +187,11 @@ impl Exchange<'_> {
         let hides_loss = matches!(self.state.transaction, Transaction::Lost { .. })
             && self.command.runs().is_none()
             && self.command.code != RESET_CONNECTION;
-        match self.reply.on_status_packet(content).map_err(|_| End::ServerLeft)? {
+        let ok = self.reply.on_status_packet(content).map_err(|_| End::ServerLeft)?;
+        if let (Some(digest), Some(ok)) = (&mut self.digest, &ok) {
+            digest.add_status(ok);
+        }
+        match ok {
             Some(mut ok) if hides_loss || ok.status.contains(StatusFlags::SERVER_SESSION_STATE_CHANGED) => {
                 if hides_loss {
                     ok.status.insert(StatusFlags::SERVER_STATUS_IN_TRANS);

@@ -1,6 +1,8 @@
 //! One client's session. This file waits for commands and decides whether they may run.
 
+mod commit;
 mod context;
+mod doubt;
 mod ending;
 mod exchange;
 mod kill;
@@ -8,14 +10,16 @@ mod lease;
 mod locks;
 mod pacing;
 mod placement;
+mod replay;
 mod start;
 mod unlogged;
 
 use crate::closings::AccountUse;
 use crate::command::{
-    BINLOG_DUMP, BINLOG_DUMP_GTID, CHANGE_USER, CLOSE, Command, INIT_DB, PREPARE, QUERY, QUIT,
+    BINLOG_DUMP, BINLOG_DUMP_GTID, CHANGE_USER, CLOSE, Command, INIT_DB, PING, PREPARE, QUERY, QUIT,
     REGISTER_REPLICA, RESET_CONNECTION, SET_OPTION, TABLE_DUMP,
 };
+use crate::continuity::{Digest, Fate, Recording};
 use crate::drain::STALL;
 use crate::errors;
 use crate::link::{Head, Link, PAYLOAD_MAX};
@@ -25,9 +29,9 @@ use crate::reason::PinReason;
 use crate::reply::{Shape, Summary};
 use crate::routes::Port;
 use crate::server::Server;
-use crate::sql::Kind;
+use crate::sql::{Kind, leftover};
 use crate::state::{State, Transaction};
-use context::{Context, Retry};
+use context::{Context, Interruption, Retry};
 use ending::End;
 use exchange::Outcome;
 use mysql_common::constants::CapabilityFlags;
@@ -70,6 +74,12 @@ struct Session {
     unlogged_writes: UnloggedWrites,
     writes: Writes,
     account_use: Option<AccountUse>,
+    /// The open or lost transaction, if the port has seen it begin.
+    recording: Option<Box<Recording>>,
+    /// The digest of the reply that is being relayed, if it is recorded.
+    digest: Option<Box<Digest>>,
+    /// The term of the server on which the session has last lost its work.
+    lost_term: u64,
 }
 
 /// Serves a client until its session ends.
@@ -115,7 +125,7 @@ impl Session {
             }
             CHANGE_USER => Box::pin(self.change_user(&command)).await,
             CLOSE => {
-                let id = command.prepared.and_then(|id| self.state.prepared.close(id));
+                let id = command.prepared.and_then(|id| self.close_prepared(id));
                 if let (Some(id), Some(server)) = (id, &mut self.server) {
                     server.queue(CLOSE, &id.to_le_bytes());
                     // The idle session notices a broken connection.
@@ -179,21 +189,21 @@ impl Session {
     async fn execute(&mut self, command: &mut Command) -> Result<(), End> {
         let mut retry = Retry::new(&self.context);
         loop {
-            if self.is_part_of_lost_transaction(command) {
-                return Box::pin(self.report_lost_transaction(command)).await;
+            if self.is_part_of_lost_transaction(command) && !self.may_resume(command) {
+                return Box::pin(self.report_lost_transaction(command, &retry)).await;
             }
             self.context.set_busy(true);
             if !self.is_on_routed_server() {
                 if !Box::pin(self.acquire_server(command, &mut retry)).await? {
-                    return Box::pin(self.give_up(command)).await;
+                    return Box::pin(self.give_up(command, &retry)).await;
                 }
-                if self.is_part_of_lost_transaction(command) {
+                if self.is_part_of_lost_transaction(command) && !self.may_resume(command) {
                     continue;
                 }
             }
             if self.lacks_lease_for(command) {
                 if retry.is_over() {
-                    return Box::pin(self.give_up(command)).await;
+                    return Box::pin(self.give_up(command, &retry)).await;
                 }
                 Box::pin(self.await_lease(command, &mut retry)).await?;
                 continue;
@@ -204,6 +214,17 @@ impl Session {
                     continue;
                 }
             }
+            // Both steps take time, so the checks above are made again afterwards.
+            if self.is_part_of_lost_transaction(command) {
+                Box::pin(self.resume_transaction(command, &mut retry)).await?;
+                continue;
+            }
+            if retry.interruption == Interruption::Unchecked {
+                match Box::pin(self.check_repetition(command, &mut retry)).await? {
+                    Some(error) => return self.reject(command, &error).await,
+                    None => continue,
+                }
+            }
             if let Some(answer) = self.admit(command).await? {
                 return self.reject(command, &answer).await;
             }
@@ -211,7 +232,12 @@ impl Session {
                 return Err(End::Killed);
             }
             self.has_stalled &= self.has_open_work() || !self.state.may_open_work(command);
-            match self.exchange(command).await? {
+            self.before_exchange(command);
+            let outcome = match self.tag_for(command) {
+                Some(commit) => Box::pin(self.exchange_with_tag(command, commit)).await?,
+                None => self.exchange(command).await?,
+            };
+            match outcome {
                 Outcome::Answered(summary) => return self.finish(command, &summary).await,
                 Outcome::Refused(error) => {
                     Box::pin(self.on_refused(&mut retry)).await?;
@@ -219,13 +245,29 @@ impl Session {
                         return self.reject(command, &error).await;
                     }
                 }
-                Outcome::Broken => Box::pin(self.on_broken(command, &retry)).await?,
+                Outcome::Broken => Box::pin(self.on_broken(command, &mut retry)).await?,
+                Outcome::Uncommitted => {
+                    retry.renew(&self.context);
+                    retry.on_interrupted();
+                    Box::pin(self.continue_if(true, command)).await?;
+                }
+                Outcome::InDoubt(doubt) => {
+                    if Box::pin(self.resolve_doubt(command, *doubt, &mut retry)).await? {
+                        return Ok(());
+                    }
+                }
             }
         }
     }
 
     /// Fails a command for which no server has become available.
-    async fn give_up(&mut self, command: &mut Command) -> Result<(), End> {
+    async fn give_up(&mut self, command: &mut Command, retry: &Retry) -> Result<(), End> {
+        if self.is_part_of_lost_transaction(command) {
+            return self.report_lost_transaction(command, retry).await;
+        }
+        if retry.interruption == Interruption::Unchecked {
+            return Err(self.on_lost_statement(command));
+        }
         // Some applications take an error for an empty result, but reconnect after a closed connection. An open
         // transaction must not commit later without this statement.
         let has_open_work = self.server.is_some() && self.has_open_work();
@@ -245,7 +287,15 @@ impl Session {
     }
 
     /// Fails a statement of a lost transaction. A client that carries on has swallowed the error and is disconnected.
-    async fn report_lost_transaction(&mut self, command: &mut Command) -> Result<(), End> {
+    async fn report_lost_transaction(&mut self, command: &mut Command, retry: &Retry) -> Result<(), End> {
+        self.end_recording();
+        // The COMMIT of reads has no tag, and a view may have written.
+        if retry.interruption == Interruption::Unchecked && command.kind() == Some(Kind::Commit) {
+            return Err(self.on_lost_statement(command));
+        }
+        if self.state.transaction == (Transaction::Lost { reported: false }) {
+            self.count(Fate::GivenUp);
+        }
         self.reject(command, &errors::rolled_back()).await?;
         self.state.transaction = match (self.state.transaction, command.kind()) {
             (_, Some(Kind::Commit)) => Transaction::None,
@@ -292,6 +342,12 @@ impl Session {
             if self.state.leftovers.are_missing_for(statement) {
                 return Ok(Some(errors::diagnostics_lost()));
             }
+            if self.state.leftovers.has_wrong_row_count
+                && (statement.reads | self.context.shared.stored_objects.used_state()) & leftover::ROW_COUNT
+                    != 0
+            {
+                Box::pin(server.call(PING, &[])).await?;
+            }
             if self.state.may_use_next_transaction(statement) {
                 Box::pin(self.state.count_commits(server, command)).await?;
             }
@@ -306,6 +362,8 @@ impl Session {
     /// Updates the state after the server's reply, and sends the rest of that reply.
     async fn finish(&mut self, command: &Command, summary: &Summary) -> Result<(), End> {
         if command.shape() == Shape::Nothing {
+            // A parameter that is sent in parts is not recorded.
+            self.recording.iter_mut().for_each(|recording| recording.stop());
             return Ok(());
         }
         if matches!(self.state.transaction, Transaction::Lost { .. }) && command.runs().is_some() {
@@ -321,6 +379,7 @@ impl Session {
             return Err(End::Unsafe("a statement of PREPARE stayed on the previous server"));
         }
         self.state.on_reply(command, summary, self.context.shared.stored_objects.takes_locks());
+        self.record(command, summary);
         if self.state.is_unlogged {
             Box::pin(self.after_unlogged_statement(command, summary)).await;
         }
@@ -330,6 +389,7 @@ impl Session {
         }
         if command.code == RESET_CONNECTION && !summary.failed {
             (self.state, self.is_started) = (self.state.cleared(), false);
+            self.recording = None;
         }
         if !self.is_started {
             Box::pin(self.start()).await?;

@@ -33,6 +33,12 @@ impl Writes {
         let now = Instant::now();
         Writes { pacer: Pacer::default(), rows: 0, replied_with_row_locks: None, began: now, resumed: now }
     }
+
+    /// Drops a transaction that has ended on a lost server.
+    pub(super) fn forget_transaction(&mut self) {
+        self.rows = 0;
+        self.replied_with_row_locks = None;
+    }
 }
 
 impl Session {

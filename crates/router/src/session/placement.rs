@@ -3,6 +3,7 @@
 use super::context::{DROPPED_SERVER_TIMEOUT, Retry};
 use super::{End, Session};
 use crate::command::Command;
+use crate::continuity::Fate;
 use crate::drain::{Held, STALL};
 use crate::errors::Obstacle;
 use crate::link::{Head, PAYLOAD_MAX};
@@ -184,6 +185,16 @@ impl Session {
             return Err(End::Pinned(PinReason::LostServer));
         }
         self.replace_server(None);
+        match (self.state.transaction, &self.recording) {
+            (Transaction::None, Some(recording)) if recording.has_savepoint() => {
+                self.state.transaction = Transaction::Open;
+            }
+            (Transaction::None, Some(_)) => self.end_recording(),
+            _ => {}
+        }
+        if !matches!(self.state.transaction, Transaction::Lost { .. }) {
+            self.lost_term = self.term;
+        }
         self.state.on_server_left();
         self.has_moved = true;
         Ok(())
@@ -396,20 +407,40 @@ impl Session {
 
     /// Handles a connection that broke before any reply. The session continues only if the command cannot have committed.
     /// Otherwise the connection closes without an error packet, as a dead server's does, so that the client reconnects.
-    pub(super) async fn on_broken(&mut self, command: &Command, retry: &Retry) -> Result<(), End> {
+    pub(super) async fn on_broken(&mut self, command: &Command, retry: &mut Retry) -> Result<(), End> {
         let was_rolled_back = self.state.transaction == Transaction::Open
             && matches!(command.kind(), Some(Kind::Read | Kind::Write));
         let began_only = !self.state.may_be_in_transaction() && command.kind() == Some(Kind::Begin);
-        let mut result = Err(End::ServerLeft);
-        if !command.is_partial()
-            && (was_rolled_back || (began_only || command.is_harmless()) && !retry.is_over())
-        {
-            result = self.on_disconnect().await;
-        }
+        let may_continue = self.prepare_repetition(command, retry)
+            || was_rolled_back
+            || (began_only || command.is_harmless()) && !retry.is_over();
+        self.continue_if(may_continue && !command.is_partial(), command).await
+    }
+
+    /// Leaves a broken connection, and ends the session unless it can continue without it.
+    pub(super) async fn continue_if(&mut self, may_continue: bool, command: &Command) -> Result<(), End> {
+        let result = if may_continue { self.on_disconnect().await } else { Err(End::ServerLeft) };
         if result.is_err() {
-            self.server = None;
-            self.context.shared.counts.lost();
+            self.lost_term = self.term;
+            self.on_lost_statement(command);
         }
         result
+    }
+
+    /// Counts a command whose client loses its connection.
+    pub(super) fn on_lost_statement(&mut self, command: &Command) -> End {
+        self.server = None;
+        self.context.shared.counts.lost();
+        let is_in_transaction = self.state.transaction != Transaction::None;
+        let may_have_committed = command.runs().is_some_and(|it| match it.kind {
+            Kind::Read | Kind::Write | Kind::Set => it.may_write() && !is_in_transaction,
+            Kind::Begin | Kind::Commit => is_in_transaction,
+            Kind::Rollback => false,
+            Kind::Compound | Kind::Other => !it.only_reads(),
+        });
+        if may_have_committed {
+            self.count(Fate::Unknown);
+        }
+        End::ServerLeft
     }
 }

@@ -97,6 +97,9 @@ impl Session {
             unlogged_writes: UnloggedWrites::default(),
             writes: Writes::new(),
             account_use: None,
+            recording: None,
+            digest: None,
+            lost_term: 0,
         });
         let result = session.authenticate(server, retry).await;
         match session.answer_login(result).await {
@@ -118,6 +121,7 @@ impl Session {
         }
         (self.state, self.is_started) = (self.state.cleared(), false);
         self.account_use = None;
+        self.recording = None;
         self.withdraw_locks();
         let mut retry = Retry::new(&self.context);
         let result = match self.context.connect(&mut retry).await {

@@ -79,6 +79,12 @@ impl Statement {
                     self.may_read_tables |= token.is("table") || token.is("from") && !lexer.peek().is("dual");
                     self.locks_rows |= previous.is("for") && token.is_any(&["update", "share"])
                         || previous.is("share") && token.is("mode");
+                    self.depends_on_first_run |= previous.is("into")
+                        && token.is_any(&["outfile", "dumpfile"])
+                        || previous.is("next") && token.is("value")
+                        || token.is("nextval")
+                        || previous.is("consistent") && token.is("snapshot");
+                    self.returns_changed_rows |= token.is("returning");
                     self.calculates_found_rows |= token.is("sql_calc_found_rows");
                     if token.is("currval") || token.is("value") && previous.is("previous") {
                         self.read(leftover::SEQUENCE);

@@ -19,6 +19,8 @@ use xenon_dialect::lexer::{Lexer, Token};
 
 /// A text with more effects pins its session.
 const EFFECTS_MAX: usize = 1000;
+/// A COMMIT with longer comments might not fit the server's smallest packet together with its tag.
+const PLAIN_COMMIT_BYTES_MAX: usize = 900;
 
 /// Bits for the values that a statement leaves for later ones.
 pub(crate) mod leftover {
@@ -147,6 +149,14 @@ pub(crate) struct Statement {
     pub(crate) allows_writes: bool,
     /// The text begins with CREATE, so its semicolons may belong to the body of a stored program.
     pub(crate) may_define_program: bool,
+    /// The text writes a file, draws from a sequence or fixes a snapshot. A second execution would not be the same.
+    pub(crate) depends_on_first_run: bool,
+    pub(crate) only_shows: bool,
+    /// The text is `COMMIT` or `COMMIT WORK`, and means the same behind another statement.
+    pub(crate) is_plain_commit: bool,
+    pub(crate) sets_savepoint: bool,
+    /// The text has `RETURNING`.
+    pub(crate) returns_changed_rows: bool,
 }
 
 impl Statement {
@@ -196,6 +206,10 @@ impl Statement {
             statement.effects = Statement::opaque().effects;
         }
         let lock_calls = statement.effects.iter().filter(|effect| matches!(effect, Effect::GetLock(_)));
+        statement.is_plain_commit &= statement.kind == Kind::Commit
+            && !statement.explains_change
+            && text.len() <= PLAIN_COMMIT_BYTES_MAX
+            && !text.trim_ascii_end().split_last().is_some_and(|(_, start)| start.contains(&b';'));
         statement.returns_lock_result &= statement.kind == Kind::Read && lock_calls.count() == 1;
         statement
     }
@@ -206,6 +220,21 @@ impl Statement {
 
     pub(crate) fn may_write(&self) -> bool {
         self.changes_data || self.may_call_function
+    }
+
+    /// Returns whether the text shows no effect that outlasts a rollback. Stored objects can still have one.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        self.effects.is_empty()
+            && self.kills.is_empty()
+            && !self.runs_program()
+            && !self.disables_binlog
+            && !self.depends_on_first_run
+    }
+
+    /// Returns whether the text is one statement that changes nothing.
+    pub(crate) fn only_reads(&self) -> bool {
+        let is_read = self.kind == Kind::Read || self.kind == Kind::Other && self.only_shows;
+        is_read && !self.changes_data && !self.sets_savepoint && self.is_repeatable()
     }
 
     pub(crate) fn releases_lock(&self) -> bool {
@@ -252,6 +281,8 @@ impl Statement {
         // MySQL reports the variables of a SET_VAR hint, although it restores them afterwards.
         self.explains_change |= rest.rest.trim_ascii_start().starts_with(b"/*+");
         self.changes_data |= changes_data(first, rest);
+        self.only_shows = keyword == b"show";
+        self.sets_savepoint |= keyword == b"savepoint";
         match keyword {
             b"select" if rest.accept(&["get_lock"]) => {
                 self.returns_lock_result = lock_name::is_only_column(rest);
@@ -268,7 +299,11 @@ impl Statement {
                 return Kind::Begin;
             }
             b"begin" if rest.peek() == Token::End || rest.accept(&["work"]) => return Kind::Begin,
-            b"commit" if !rest.has(&["chain"]) => return Kind::Commit,
+            b"commit" if !rest.has(&["chain"]) => {
+                rest.accept(&["work"]);
+                self.is_plain_commit = rest.peek() == Token::End;
+                return Kind::Commit;
+            }
             b"rollback" if rest.has(&["to"]) => return Kind::Read,
             b"rollback" => return Kind::Rollback,
             b"call" => {

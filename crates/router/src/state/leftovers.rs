@@ -5,7 +5,7 @@
 //! value, any statement may read it, so the session is closed instead of moved.
 
 use crate::login::Behaviour;
-use crate::reply::Summary;
+use crate::reply::{FollowedBy, Summary};
 use crate::sql::Statement;
 use crate::sql::leftover::{DIAGNOSTICS, FOUND_ROWS, ROW_COUNT, WARNINGS};
 
@@ -18,6 +18,8 @@ pub(crate) struct Leftovers {
     last_statement_warned: bool,
     pub(crate) has_calculated_rows: bool,
     client_reads_counts: bool,
+    /// `ROW_COUNT()` should be 0, and is -1. A ping corrects that.
+    pub(crate) has_wrong_row_count: bool,
 }
 
 impl Leftovers {
@@ -36,6 +38,10 @@ impl Leftovers {
             self.has_calculated_rows = statement.calculates_found_rows;
         }
         self.lost &= !renewed;
+        self.has_wrong_row_count = summary.followed_by == FollowedBy::SetOption && !summary.failed;
+        if summary.followed_by == FollowedBy::EndOfTransaction {
+            self.lose(if behaviour.keeps_old_warnings { ROW_COUNT } else { ROW_COUNT | WARNINGS });
+        }
     }
 
     /// Returns whether the client is likely to read the values next, so that the port should delay its own queries.

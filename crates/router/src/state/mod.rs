@@ -13,7 +13,7 @@ mod variables;
 use crate::command::{Command, PREPARE, QUERY};
 use crate::login::Behaviour;
 use crate::reason::PinReason;
-use crate::reply::PreparedOk;
+use crate::reply::{OK, PreparedOk};
 use crate::sql::{Kind, Statement, Syntax, TableName, leftover};
 pub(crate) use catalog::VariableCatalog;
 use leftovers::Leftovers;
@@ -74,6 +74,8 @@ pub(crate) struct State {
     pub(crate) client_tracks_changes: bool,
     behaviour: Behaviour,
     autocommit: bool,
+    /// The flags of the last status that outlast a transaction.
+    lasting_status: u16,
     syntax: Syntax,
     settings: Settings,
     are_settings_stale: bool,
@@ -105,6 +107,8 @@ pub(crate) struct State {
     has_global_lock: bool,
     has_other_lock: bool,
     in_xa: bool,
+    /// `completion_type` makes a COMMIT begin another transaction, or end the session.
+    chains_commits: bool,
     next_transaction: NextTransaction,
 }
 
@@ -155,6 +159,25 @@ impl State {
             || self.has_table_locks
             || self.has_global_lock
             || self.prepared.has_open()
+    }
+
+    pub(crate) fn commits_each_statement(&self) -> bool {
+        self.autocommit
+    }
+
+    pub(crate) fn has_next_transaction(&self) -> bool {
+        self.next_transaction != NextTransaction::Unset
+    }
+
+    /// Returns whether a COMMIT is known to reach the binary log, and to do no more than end its transaction.
+    pub(crate) fn logs_plain_commits(&self) -> bool {
+        !self.is_unlogged && !self.are_settings_stale && !self.in_xa && !self.chains_commits
+    }
+
+    /// Returns the OK packet with which a server would have answered the COMMIT.
+    pub(crate) fn ok_after_commit(&self) -> Vec<u8> {
+        let [low, high] = self.lasting_status.to_le_bytes();
+        vec![OK, 0, 0, low, high, 0, 0]
     }
 
     pub(crate) fn is_captured(&self) -> bool {

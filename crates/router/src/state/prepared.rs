@@ -38,6 +38,8 @@ struct Prepared {
 #[derive(Debug, Default)]
 pub(crate) struct PreparedStatements {
     by_id: BTreeMap<u32, Box<Prepared>>,
+    /// The statements that the client has closed, and that a replay of its transaction needs.
+    retained: BTreeMap<u32, Box<Prepared>>,
     /// The statements with an open cursor or with long data on the server.
     open: BTreeSet<u32>,
     counter: u32,
@@ -72,7 +74,7 @@ impl PreparedStatements {
     /// MySQL parses a statement again, under the current settings, when the type of a parameter changes. If these differ
     /// from the original ones, the result depends on earlier executions that a new server has not seen.
     pub(super) fn has_same_meaning(&mut self, id: u32, current: &Arc<Settings>) -> bool {
-        let Some(prepared) = self.by_id.get_mut(&id).filter(|prepared| prepared.parameters > 0) else {
+        let Some(prepared) = self.any_mut(id).filter(|prepared| prepared.parameters > 0) else {
             return true;
         };
         prepared.may_be_reparsed |=
@@ -154,9 +156,7 @@ impl PreparedStatements {
                 && !place.is_filled
                 && !prepared.types.is_empty()
             {
-                let (before, after) = command.packet.split_at_checked(place.at)?;
-                let mut content = [&before[HEADER..], &prepared.types, after].concat();
-                content[place.flag_at - HEADER] |= place.flag;
+                let content = place.fill(command, &prepared.types)?;
                 return (content.len() < PAYLOAD_MAX).then(|| server.put_payload(0, &content));
             }
         }
@@ -195,6 +195,56 @@ impl PreparedStatements {
         prepared.server_id
     }
 
+    /// Closes a statement for the client, and keeps it for a replay. Returns the id to close on the server, unless the
+    /// replay is about to use it there.
+    pub(crate) fn retain(&mut self, id: u32, awaits_replay: bool) -> Option<u32> {
+        self.open.remove(&id);
+        let mut prepared = self.by_id.remove(&id)?;
+        self.text_bytes -= prepared.text.len();
+        let server_id = prepared.server_id.take_if(|_| !awaits_replay);
+        self.retained.insert(id, prepared);
+        server_id
+    }
+
+    /// Forgets the retained statements, and returns the ids of those that the server has.
+    pub(crate) fn release_retained(&mut self) -> impl Iterator<Item = u32> + use<> {
+        std::mem::take(&mut self.retained).into_values().filter_map(|prepared| prepared.server_id)
+    }
+
+    fn any_mut(&mut self, id: u32) -> Option<&mut Box<Prepared>> {
+        self.by_id.get_mut(&id).or(self.retained.get_mut(&id))
+    }
+
+    /// Returns `None` if the text was not kept.
+    pub(crate) fn text_of(&self, id: u32) -> Option<&[u8]> {
+        let prepared = self.by_id.get(&id).or(self.retained.get(&id))?;
+        Some(&*prepared.text).filter(|text| !text.is_empty())
+    }
+
+    /// Returns the memory that a statement takes.
+    pub(crate) fn bytes_of(&self, id: u32) -> usize {
+        self.by_id.get(&id).map_or(0, |it| size_of::<Prepared>() + it.text.len() + it.types.len())
+    }
+
+    /// Returns a command's payload in a form that does not depend on the types of earlier executions.
+    pub(crate) fn with_types(&self, command: &Command) -> Box<[u8]> {
+        let filled = command.prepared.and_then(|id| {
+            let prepared = self.by_id.get(&id)?;
+            let place = TypesPosition::find(command, prepared.parameters).filter(|place| !place.is_filled)?;
+            place.fill(command, &prepared.types)
+        });
+        filled.map_or_else(|| command.packet[HEADER..].into(), Vec::into_boxed_slice)
+    }
+
+    /// Gives a recorded execution the server's id. Returns `None` if this server cannot run it.
+    pub(crate) fn address_replay(&mut self, command: &mut Command) -> Option<()> {
+        let prepared = self.any_mut(command.prepared?)?;
+        // The execution brings its own types, which need not be those that the client has sent last.
+        prepared.server_has_types = false;
+        command.overwrite(0, &prepared.server_id?.to_le_bytes());
+        Some(())
+    }
+
     /// Prepares all statements on a new server, each with the settings of its first preparation. A statement that fails,
     /// for example because its table was dropped, closes the session only if the client uses it again.
     pub(super) async fn restore(
@@ -202,7 +252,8 @@ impl PreparedStatements {
         server: &mut Server,
         current: &mut Settings,
     ) -> Result<(), Failure> {
-        let mut statements = self.by_id.values_mut().peekable();
+        let statements: Vec<_> = self.by_id.values_mut().chain(self.retained.values_mut()).collect();
+        let mut statements = statements.into_iter().peekable();
         while let Some(first) = statements.next() {
             let (context, mut bytes) = (Arc::clone(&first.context), first.text.len());
             let mut batch = vec![first];
@@ -248,5 +299,13 @@ impl TypesPosition {
         };
         let is_filled = command.packet.get(flag_at)? & flag != 0;
         Some(TypesPosition { at: flag_at + flag_len, flag_at, flag, is_filled })
+    }
+
+    /// Returns the command's payload with these types.
+    fn fill(&self, command: &Command, types: &[u8]) -> Option<Vec<u8>> {
+        let (before, after) = command.packet.split_at_checked(self.at)?;
+        let mut content = [&before[HEADER..], types, after].concat();
+        content[self.flag_at - HEADER] |= self.flag;
+        Some(content)
     }
 }

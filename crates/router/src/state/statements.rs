@@ -9,6 +9,8 @@ use mysql_common::constants::StatusFlags;
 
 /// A session with more temporary tables is pinned.
 const TEMPORARY_TABLES_MAX: usize = 256;
+/// The flags for autocommit, `NO_BACKSLASH_ESCAPES` and MariaDB's `ANSI_QUOTES`.
+const LASTING_STATUS: u16 = 0x0002 | 0x0200 | 0x8000;
 const TABLE_EXISTS: u16 = 1050;
 
 impl State {
@@ -44,6 +46,7 @@ impl State {
     }
 
     pub(super) fn on_status(&mut self, status: StatusFlags) {
+        self.lasting_status = status.bits() & LASTING_STATUS;
         self.autocommit = status.contains(StatusFlags::SERVER_STATUS_AUTOCOMMIT);
         self.syntax.no_backslash_escapes = status.contains(StatusFlags::SERVER_STATUS_NO_BACKSLASH_ESCAPES);
         if !matches!(self.transaction, Transaction::Lost { .. }) {

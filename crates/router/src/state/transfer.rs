@@ -13,7 +13,7 @@ use crate::sql::leftover::{
     DIAGNOSTICS, FOUND_ROWS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, WARNINGS,
 };
 use crate::sql::{Access, Effect, Kind, Statement};
-use mysql_common::constants::CapabilityFlags;
+use mysql_common::constants::{CapabilityFlags, StatusFlags};
 use std::sync::Arc;
 
 const READ_ONLY: &str = "SET SESSION TRANSACTION READ ONLY";
@@ -87,6 +87,7 @@ impl State {
             self.set_pin(PinReason::Variable);
         }
         self.is_unlogged = settings.value("sql_log_bin") == Some("0");
+        self.chains_commits = settings.value("completion_type").is_some_and(|it| !it.contains("NO_CHAIN"));
         if settings != self.settings {
             (self.syntax, self.prepare_context) = (settings.syntax(), None);
             self.settings = settings;
@@ -190,6 +191,13 @@ impl State {
         self.leftovers.lose(ROW_COUNT | WARNINGS);
         self.on_status(server.call(PING, &[]).await?.status.ok_or(MALFORMED)?);
         Ok(())
+    }
+
+    /// Removes the error of the port's own statement from the session's diagnostics, and returns the server's status.
+    pub(crate) async fn forget_own_error(&mut self, server: &mut Server) -> Result<StatusFlags, Failure> {
+        self.leftovers.lose(DIAGNOSTICS);
+        server.clear_warnings().await?;
+        server.call(PING, &[]).await?.status.ok_or(MALFORMED)
     }
 
     /// Asks the server about whatever is in doubt and could make a drain wait for the session, or pin it.

@@ -8,6 +8,8 @@ use std::net::TcpStream;
 
 pub(crate) const SESSION_TRACK: u32 = 1 << 23;
 pub(crate) const DEPRECATE_EOF: u32 = 1 << 24;
+/// Switches the capability for multiple statements off.
+pub(crate) const SINGLE_STATEMENTS: u32 = 1 << 16;
 /// Protocol 4.1, a schema, multiple statements and results, authentication plugins, attributes and expired passwords.
 const BASIC: u32 = 0x005F_A20D;
 const PART_MAX: usize = 0xFF_FFFF;
@@ -42,6 +44,7 @@ pub(crate) struct Reply {
     pub(crate) rows: Vec<Vec<u8>>,
     pub(crate) error: Option<u16>,
     pub(crate) status: u16,
+    pub(crate) insert_id: u64,
 }
 
 pub(crate) struct Client {
@@ -90,7 +93,7 @@ impl Client {
         let greeting = ParseBuf(&greeting).parse::<HandshakePacket<'_>>(()).unwrap().into_owned();
         let method = greeting.auth_plugin_name_ref().unwrap();
         let mut response =
-            [&(BASIC | login.capabilities).to_le_bytes()[..], &[0, 0, 0, 64, 45], &[0; 23]].concat();
+            [&(BASIC ^ login.capabilities).to_le_bytes()[..], &[0, 0, 0, 64, 45], &[0; 23]].concat();
         response.extend([login.user.as_bytes(), &[0]].concat());
         response.put_lenenc_str(&proof(method, &greeting.nonce(), login.password));
         response.extend([login.schema.as_bytes(), &[0], method, &[0]].concat());
@@ -187,7 +190,8 @@ impl Client {
             }
             // The small warning count of an EOF packet has the same size as these two numbers.
             let mut rest = ParseBuf(&packet[1..]);
-            let _ = (rest.eat_lenenc_int(), rest.eat_lenenc_int());
+            rest.eat_lenenc_int();
+            reply.insert_id = rest.eat_lenenc_int();
             reply.status = rest.eat_u16_le();
             if reply.status & 8 == 0 {
                 return Ok(());
@@ -251,6 +255,20 @@ impl Client {
         parameter: Option<Parameter>,
         sends_type: bool,
     ) -> Reply {
+        self.start_execution(statement, parameter, sends_type);
+        self.reply()
+    }
+
+    pub(crate) fn close_statement(&mut self, statement: usize) {
+        self.send(&[&[0x19][..], &self.statements[statement]].concat());
+    }
+
+    pub(crate) fn start_execution(
+        &mut self,
+        statement: usize,
+        parameter: Option<Parameter>,
+        sends_type: bool,
+    ) {
         let mut command = [&[0x17][..], &self.statements[statement], &[0, 1, 0, 0, 0]].concat();
         if let Some(parameter) = parameter {
             let (kind, value) = match parameter {
@@ -262,7 +280,7 @@ impl Client {
             command.extend(if sends_type { vec![0, 1, kind, 0] } else { vec![0, 0] });
             command.extend(value);
         }
-        self.command(&command)
+        self.send(&command);
     }
 
     pub(crate) fn open_cursor(&mut self, statement: usize) -> Reply {

@@ -4,11 +4,13 @@
 
 use crate::client::{
     CLOSED, Client, DEPRECATE_EOF, Login, PING, Parameter, RESET_CONNECTION, Reply, SESSION_TRACK,
+    SINGLE_STATEMENTS,
 };
 use crate::fixture::{Fixture, USER, connect};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::ops::Range;
+use xenon_router::Continuity;
 
 crate::on_both_families!(
     nightly_on_mariadb: planned_moves_change_nothing,
@@ -220,6 +222,7 @@ fn generate(
     let mut groups: Vec<_> = (0..length).flat_map(|_| generator.groups()).collect();
     groups.extend(ending.iter().chain(&[OBSERVE]).map(|text| generator.queries(&[text])));
     let capabilities = [0, DEPRECATE_EOF, DEPRECATE_EOF | SESSION_TRACK][seed as usize % 3];
+    let capabilities = capabilities | [0, SINGLE_STATEMENTS][seed as usize % 2];
     (Login { capabilities, ..USER }, groups)
 }
 
@@ -227,6 +230,20 @@ pub(crate) fn seeds() -> Range<u64> {
     let Ok(range) = std::env::var("XENON_PORT_SEEDS") else { return 0..UNITS.len() as u64 };
     let (start, end) = range.split_once("..").expect("a range such as 0..100");
     start.parse().unwrap()..end.parse().unwrap()
+}
+
+/// Returns a port with the seed's level of continuity.
+fn port_for<'a>(fixture: &mut Fixture<'a>, seed: u64) -> (Fixture<'a>, Continuity) {
+    // A table outside InnoDB would prevent every replay of a write.
+    fixture.admin.run("DROP TABLE IF EXISTS a.plain");
+    let level = [Continuity::Transactions, Continuity::All, Continuity::Off][seed as usize / 3 % 3];
+    (Fixture::with_options(fixture.server, fixture.base, |options| options.continuity = level), level)
+}
+
+/// The port's own COMMIT overwrites the row count of an autocommit write.
+fn lacks_row_count(level: Continuity, step: &Step, reply: &Reply) -> bool {
+    let reads_it = matches!(step, Step::Query(sql) if sql == "SELECT ROW_COUNT()");
+    level == Continuity::All && reads_it && reply.error == Some(1105)
 }
 
 /// Repeats the steps that the port has answered on a direct connection, and compares.
@@ -251,6 +268,7 @@ fn compare(fixture: &mut Fixture<'_>, login: Login<'_>, answered: &[(&Step, Repl
 
 fn planned_moves_change_nothing(fixture: &mut Fixture<'_>) {
     for seed in seeds() {
+        let (fixture, level) = &mut port_for(fixture, seed);
         let (login, groups) =
             generate(seed, 30, !fixture.is_mariadb(), &[UNITS[seed as usize % UNITS.len()]]);
         let mut client = connect(fixture.write_port, login).unwrap();
@@ -260,6 +278,7 @@ fn planned_moves_change_nothing(fixture: &mut Fixture<'_>) {
             answered.extend(group.iter().map(|step| (step, step.run(&mut client))));
         }
         drop(client);
+        answered.retain(|(step, reply)| !lacks_row_count(*level, step, reply));
         compare(fixture, login, &answered, &format!("seed {seed}"));
         assert_eq!(fixture.router.counts().moved - moved_before, groups.len() as u64, "seed {seed}");
     }
@@ -269,6 +288,7 @@ fn planned_moves_change_nothing(fixture: &mut Fixture<'_>) {
 fn forced_moves_give_the_same_result_or_an_error(fixture: &mut Fixture<'_>) {
     let (mut continued, mut failed) = (0, 0);
     for seed in seeds() {
+        let (fixture, level) = &mut port_for(fixture, seed);
         let (login, groups) =
             generate(seed, 3, false, &[UNITS, UNMOVABLE].map(|texts| texts[seed as usize % texts.len()]));
         for (point, drains) in (0..groups.concat().len()).flat_map(|point| [(point, false), (point, true)]) {
@@ -281,7 +301,8 @@ fn forced_moves_give_the_same_result_or_an_error(fixture: &mut Fixture<'_>) {
                     }
                     // The client swallows the port's error and carries on to the end of its transaction.
                     let reply = step.run(&mut client);
-                    has_failed |= matches!(reply.error, Some(CLOSED | 1105 | 1213));
+                    has_failed |= matches!(reply.error, Some(CLOSED | 1105 | 1213))
+                        && !lacks_row_count(*level, step, &reply);
                     if !has_failed {
                         answered.push((step, reply));
                     }
@@ -295,6 +316,7 @@ fn forced_moves_give_the_same_result_or_an_error(fixture: &mut Fixture<'_>) {
             assert!(answered.len() >= point, "{context}: an error before the move in {groups:?}");
             continued += u32::from(answered.len() > point);
             failed += u32::from(has_failed);
+            answered.retain(|(step, reply)| !lacks_row_count(*level, step, reply));
             compare(fixture, login, &answered, &context);
         }
     }

@@ -1,19 +1,28 @@
 //! A router whose "servers" are TCP relays to one real server. Cutting a relay looks like a crash.
 
 use crate::client::{Client, DEPRECATE_EOF, Login};
+pub(crate) use crate::relay::{Health, Relay};
+use crate::relay::{Loss, relay};
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
-use xenon_api::{DrainPass, LockReport, ThreadReport};
-use xenon_router::{AgentAccount, Lease, Options, PeerAnswer, Peers, Port, Router, Routes, Target};
+use xenon_api::{
+    CommitOutcome, CommitQuestion, CommitStamp, DrainPass, LockReport, ReplayHazards, ThreadReport,
+};
+use xenon_gtid::Uuid;
+use xenon_mysql::{MysqlClient, MysqlClientOptions};
+use xenon_router::{
+    AgentAccount, Continuity, Lease, Options, PeerAnswer, Peers, Port, Router, Routes, Target,
+};
 use xenon_testkit::{Flavor, Installation, PlainServer};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+const CLUSTER: Uuid = Uuid::from_bytes([0xcc; 16]);
 pub(crate) const USER: Login<'static> =
     Login { user: "shop", password: "for-tests", schema: "a", capabilities: DEPRECATE_EOF, driver: "test" };
 
@@ -40,13 +49,31 @@ pub(crate) type Case = (&'static str, fn(&mut Fixture<'_>));
 /// Runs each case with a new router and empty tables.
 pub(crate) fn run(flavor: Flavor, cases: &[Case]) {
     let base = xenon_testkit::require_server(flavor).unwrap();
-    let server = PlainServer::start(&base).unwrap();
-    Fixture::new(&server, &base).admin.run(SCHEMA);
+    run_on(&PlainServer::start(&base).unwrap(), &base, cases);
+}
+
+/// Like [`run`], on a server whose log has the marker of term 1.
+pub(crate) fn run_with_binary_log(flavor: Flavor, cases: &[Case]) {
+    let base = xenon_testkit::require_server(flavor).unwrap();
+    let server = PlainServer::start_with_binary_log(&base).unwrap();
+    let marker = match flavor {
+        Flavor::MySql => format!("SET gtid_next = '{CLUSTER}:1'; BEGIN; COMMIT"),
+        Flavor::MariaDb => "SET gtid_seq_no = 1 << 40; DROP DATABASE IF EXISTS marker".to_owned(),
+    };
+    Fixture::new(&server, &base).admin.run(&marker);
+    run_on(&server, &base, cases);
+}
+
+fn run_on(server: &PlainServer, base: &Installation, cases: &[Case]) {
+    Fixture::new(server, base).admin.run(SCHEMA);
     let fails = |(name, case): &&Case| {
         println!("case {name}");
-        let mut fixture = Fixture::new(&server, &base);
+        let mut fixture = Fixture::new(server, base);
         fixture.empty_tables();
-        catch_unwind(AssertUnwindSafe(|| case(&mut fixture))).is_err()
+        let began = Instant::now();
+        let has_failed = catch_unwind(AssertUnwindSafe(|| case(&mut fixture))).is_err();
+        println!("  took {:.1?}", began.elapsed());
+        has_failed
     };
     let failed: Vec<_> = cases.iter().filter(fails).map(|(name, _)| name).collect();
     assert!(failed.is_empty(), "failed: {failed:?}");
@@ -65,45 +92,12 @@ pub(crate) fn connect(address: SocketAddr, login: Login<'_>) -> Result<Client, u
     Client::log_in(TcpStream::connect(address).unwrap(), login)
 }
 
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Health {
-    Running,
-    Hung,
-    Crashed,
-}
-
-pub(crate) struct Relay {
-    pub(crate) target: Target,
-    pub(crate) health: watch::Sender<Health>,
-    task: JoinHandle<()>,
-}
-
-async fn relay(listener: TcpListener, server: SocketAddr, health: watch::Receiver<Health>) {
-    let (mut connections, mut own_health) = (JoinSet::new(), health.clone());
-    loop {
-        let mut client = tokio::select! {
-            accepted = listener.accept() => accepted.unwrap().0,
-            _ = own_health.wait_for(|health| *health == Health::Crashed) => break,
-        };
-        let mut health = health.clone();
-        connections.spawn(async move {
-            let mut server = tokio::net::TcpStream::connect(server).await.unwrap();
-            let _ = (client.set_nodelay(true), server.set_nodelay(true));
-            tokio::select! {
-                biased;
-                _ = health.wait_for(|health| *health == Health::Hung) => {}
-                _ = tokio::io::copy_bidirectional(&mut client, &mut server) => return,
-            }
-            std::future::pending().await
-        });
-    }
-    drop(listener);
-    connections.shutdown().await;
-}
-
 /// The other agents. They share the server, and note what they are told.
 pub(crate) struct Agents {
     account: AgentAccount,
+    server: MysqlClient,
+    /// Replaces the search of the log.
+    pub(crate) fixed_outcome: Mutex<Option<CommitOutcome>>,
     /// The routers that get lock reports.
     pub(crate) routers: Mutex<Vec<Router>>,
     pub(crate) threads: Mutex<Vec<u32>>,
@@ -111,8 +105,17 @@ pub(crate) struct Agents {
 }
 
 impl Agents {
-    fn new(options: &Options) -> Arc<Agents> {
+    fn new(options: &Options, server: &PlainServer) -> Arc<Agents> {
         Arc::new(Agents {
+            server: MysqlClient::new(MysqlClientOptions {
+                host: server.address.ip().to_string(),
+                port: server.address.port(),
+                socket: Some(server.socket()),
+                user: server.admin.user.clone(),
+                password: server.admin.password.as_str().into(),
+                connect_deadline: TIMEOUT,
+            }),
+            fixed_outcome: Mutex::default(),
             account: options.agent_account.clone().unwrap(),
             routers: Mutex::default(),
             threads: Mutex::default(),
@@ -145,6 +148,23 @@ impl Peers for Agents {
         Box::pin(async { Some(()) })
     }
 
+    fn commit_outcome(&self, _: &Target, commit: CommitQuestion) -> PeerAnswer<'_, CommitOutcome> {
+        let fixed = *self.fixed_outcome.lock().unwrap();
+        Box::pin(async move {
+            let search = self.server.search_tags(CLUSTER, 1, &[], TIMEOUT).await.unwrap();
+            let (_, is_logged) = search.find(commit.tag, &commit.stamp.preceding, TIMEOUT).await.unwrap();
+            Some(fixed.unwrap_or(match is_logged {
+                Some(true) => CommitOutcome::Committed,
+                Some(false) => CommitOutcome::NotCommitted,
+                None => CommitOutcome::Unknown,
+            }))
+        })
+    }
+
+    fn replay_hazards(&self, _: &Target) -> PeerAnswer<'_, ReplayHazards> {
+        Box::pin(self.account.replay_hazards())
+    }
+
     fn own_address(&self) -> Option<IpAddr> {
         None
     }
@@ -175,7 +195,7 @@ impl<'a> Fixture<'a> {
     pub(crate) fn with_options(
         server: &'a PlainServer,
         base: &'a Installation,
-        change: fn(&mut Options),
+        change: impl FnOnce(&mut Options),
     ) -> Self {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (address, user, password) = (server.address, &server.admin.user, &server.admin.password);
@@ -186,6 +206,7 @@ impl<'a> Fixture<'a> {
             tls: Some(xenon_router::self_signed_tls("localhost").unwrap()),
             proxy_protocol: false,
             peers: None,
+            continuity: Continuity::Off,
             allow_node_accounts: false,
             agent_account: Some(AgentAccount::new(
                 &address.ip().to_string(),
@@ -195,7 +216,7 @@ impl<'a> Fixture<'a> {
                 password,
             )),
         };
-        let agents = Agents::new(&options);
+        let agents = Agents::new(&options, server);
         options.peers = Some(agents.clone());
         change(&mut options);
         let routes = watch::Sender::new(Routes::default());
@@ -250,7 +271,7 @@ impl<'a> Fixture<'a> {
 
     /// Starts the write port of a second node, which follows the same routes.
     pub(crate) fn add_node(&mut self) -> (Router, SocketAddr) {
-        let agents = Agents::new(&self.options);
+        let agents = Agents::new(&self.options, self.server);
         agents.routers.lock().unwrap().push(self.router.clone());
         let router =
             Router::new(Options { peers: Some(agents), ..self.options.clone() }, self.routes.subscribe());
@@ -311,10 +332,13 @@ impl<'a> Fixture<'a> {
     pub(crate) fn relay(&self, term: u64) -> Relay {
         let listener = self.block_on(TcpListener::bind((self.server.address.ip(), 0))).unwrap();
         let (address, health) = (listener.local_addr().unwrap(), watch::Sender::new(Health::Running));
-        let task = self.runtime.spawn(relay(listener, self.server.address, health.subscribe()));
+        let loss = Arc::<Loss>::default();
+        let task =
+            self.runtime.spawn(relay(listener, self.server.address, health.subscribe(), Arc::clone(&loss)));
         Relay {
             target: Target { term, ..Target::new(address.ip().to_string(), address.port()) },
             health,
+            loss,
             task,
         }
     }
@@ -323,14 +347,49 @@ impl<'a> Fixture<'a> {
         self.routes.send_modify(|routes| routes.draining = draining);
     }
 
+    /// Lets `send` start a command, and waits until it or its reply is lost.
+    pub(crate) fn lose_next_exchange(&self, health: Health, send: impl FnOnce()) {
+        self.lose_exchange(0, health, send);
+    }
+
+    /// Like [`Fixture::lose_next_exchange`], after the port has got the replies to `spared` commands.
+    pub(crate) fn lose_exchange(&self, spared: u32, health: Health, send: impl FnOnce()) {
+        let primary = self.primary.as_ref().unwrap();
+        primary.loss.spared.store(spared, Ordering::SeqCst);
+        primary.health.send_replace(health);
+        send();
+        wait_until(|| primary.loss.has_happened.load(Ordering::SeqCst));
+        // The reply to a tag can precede the end of its COMMIT.
+        let account = &self.server.admin;
+        let mut admin = connect(
+            self.server.address,
+            Login { user: &account.user, password: &account.password, schema: "", ..USER },
+        )
+        .unwrap();
+        let running =
+            "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'shop' AND command <> 'Sleep'";
+        wait_until(|| admin.run(running) == "0");
+    }
+
+    /// Cuts all connections to the primary.
+    pub(crate) fn crash(&mut self) {
+        if let Some(old) = self.primary.take() {
+            old.health.send_replace(Health::Crashed);
+            self.block_on(old.task).unwrap();
+        }
+    }
+
     /// Cuts all connections to the primary and names a new one.
     pub(crate) fn fail_over(&mut self) {
         self.term += 1;
         let next = self.relay(self.term);
         let target = next.target.clone();
-        if let Some(old) = self.primary.replace(next) {
-            old.health.send_replace(Health::Crashed);
-            self.block_on(old.task).unwrap();
+        self.crash();
+        self.primary = Some(next);
+        if self.options.continuity != Continuity::Off {
+            // A server without a binary log has no position.
+            let preceding = self.block_on(self.agents.server.executed(TIMEOUT)).unwrap_or_default();
+            self.router.set_stamp(self.term, CommitStamp { cluster: CLUSTER, preceding });
         }
         self.routes.send_modify(|routes| {
             routes.lease = Lease { term: target.term, until: Duration::MAX };

@@ -112,6 +112,12 @@ fn report() -> Report {
             event(2, 3, EventKind::Election, "campaign in term 5"),
             event(2, 84, EventKind::Election, "open for writes as the primary of term 5"),
         ],
+        client_transactions: Some(xenon_api::TransactionCounts {
+            answered: 3,
+            replayed: 12,
+            given_up: 1,
+            unknown: 0,
+        }),
         follow_up: vec![
             "+0.3 s: mysqld of 10.0.0.1:8801 had ended: killed by signal 9".to_owned(),
             "+2.9 s: 10.0.0.1:8801 follows this node again".to_owned(),

@@ -20,6 +20,7 @@ pub(crate) fn create(
     }
     options.network = Some(network);
     options.has_client_ports = true;
+    options.agent_keys.push(("client".to_owned(), "continuity".to_owned(), "all".into()));
     options.disks = Volume::ALL.to_vec();
     // This replaces the overrides of the stories: all other settings are the recommended ones.
     options.server_lines = vec!["max-connections=60".to_owned()];

@@ -6,7 +6,7 @@ use crate::names::Names;
 use crate::output::printable;
 use crate::table::wrap_text;
 use std::fmt::Write;
-use xenon_api::{Report, ReportHead, ReportOutcome, ReportPhase, ReportVote};
+use xenon_api::{Report, ReportHead, ReportOutcome, ReportPhase, ReportVote, TransactionCounts};
 use xenon_gtid::GtidSet;
 
 /// Columns of a phase's bar.
@@ -114,6 +114,12 @@ fn title(report: &Report, text: &mut String) {
             .last_good_unix_ms
             .map(|at| format!(": the old primary was last known to serve at {}", local_time::of_day(at)));
         field("no writes", format!("for at most {}{}", took(ms), since.unwrap_or_default()));
+    }
+    if let Some(TransactionCounts { answered, replayed, given_up, unknown }) = report.client_transactions {
+        let counts = format!(
+            "transactions: {answered} answered, {replayed} replayed, {given_up} given up, {unknown} with an unknown outcome"
+        );
+        field("clients", counts);
     }
 }
 
