@@ -19,7 +19,7 @@ impl Node {
             call.request,
             Request::Doctor { .. } | Request::Switchover { .. } | Request::SwitchSite { .. }
         ) {
-            self.server.retry_logins();
+            self.server.logins.retry();
         }
         if matches!(call.request, Request::ClusterAdd { .. } | Request::FormAround { .. })
             && let Some(redirect) = self.redirect_to_new_cluster()

@@ -115,7 +115,7 @@ impl Node {
 
     pub(super) fn on_gtid_reuse_outcome(&mut self, outcome: GtidReuseOutcome) {
         if let GtidReuseOutcome::Renamed { server_uuid, result: Ok(()) } = outcome {
-            self.server.on_uuid_changed(&mut self.out, server_uuid);
+            self.server.logs.on_uuid_changed(&mut self.out, server_uuid);
         }
         let effect = self.recovery.on_gtid_reuse_outcome(&mut self.out, &mut self.rng, outcome);
         self.apply_recovery_effect(effect);
@@ -134,7 +134,7 @@ impl Node {
                 }
             }
             Some(RecoveryEffect::Renamed(server_uuid)) => {
-                self.server.on_uuid_changed(&mut self.out, server_uuid)
+                self.server.logs.on_uuid_changed(&mut self.out, server_uuid)
             }
             None => {}
         }
@@ -203,7 +203,7 @@ impl Node {
                     self.server.on_change(&server_context!(self));
                     self.recovery.comparisons.forget(&mut self.out);
                     self.unlogged_writes.forget(&mut self.out);
-                    self.server.release_applier();
+                    self.server.until.release_applier();
                 }
             }
         }

@@ -146,7 +146,7 @@ impl Node {
             self.clock.round_sent(self.now, *term, *round);
         }
         self.server.hold_for_candidate(&server_context!(self), &message);
-        self.server.classify_after_refusal(to, &message);
+        self.server.harmless.classify_after_refusal(to, &message);
         self.reports.metric_counters.on_sent(&message);
         let cluster = self.core.cluster();
         let cluster = cluster.or(self.peers.last_cluster()).unwrap_or_default();
@@ -198,7 +198,7 @@ impl Node {
         let Envelope { from, cluster, message, .. } = envelope;
         self.server.classify_for_voter(&message);
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {
-            self.server.record_candidate(&from, position, *server_uuid);
+            self.server.harmless.record_candidate(&from, position, *server_uuid);
         }
         self.step(Event::Message { from, cluster, message });
     }

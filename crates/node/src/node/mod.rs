@@ -181,7 +181,7 @@ const CHECKS: &[fn(&mut Node)] = &[
         let request = node.switchover.advance_disable(&context!(node), &mut node.out);
         node.ask_core_if(request);
     },
-    |node| node.server.save_history(&mut node.out),
+    |node| node.server.history.save(&mut node.out),
     Node::recover_dead_server,
     |node| node.server.check_harmless(&server_context!(node), &mut node.out),
     Node::drive_rebuild,
@@ -202,7 +202,7 @@ const CHECKS: &[fn(&mut Node)] = &[
     |node| node.tasks.check(&context!(node), &mut node.out, node.switchover.is_stopping()),
     |node| node.server.run_due_queries(&server_context!(node), &mut node.out),
     |node| {
-        let event = node.server.report_logins(&server_context!(node));
+        let event = node.server.logins.report(&server_context!(node));
         node.step_if(event);
     },
     |node| node.address.hold(&context!(node), &mut node.out),
@@ -254,7 +254,7 @@ impl Node {
             primary_of_term,
             boot: start.boot.clone(),
             // A primary has applied all that it needs, and its executed set is checked separately.
-            recorded: if primary_of_term { None } else { server.recorded_position() },
+            recorded: if primary_of_term { None } else { server.position.recorded() },
             rules: start.rules,
         });
         let leases = Leases::new(&config, &core, start.rules, start.seed);
@@ -310,7 +310,7 @@ impl Node {
             node.on_started(mysqld);
         }
         if let Some(state) = node.server.observed().cloned() {
-            node.server.record_source(&server_context!(node), &state);
+            node.server.harmless.record_source(&server_context!(node), &state);
         }
         if node.maintenance.keeps_mysqld_down(&context!(node)) {
             node.server.set_monitor(&server_context!(node), false);
@@ -467,27 +467,27 @@ impl Node {
             Input::KillFailed { pid, why } => on_kill_failed(out, pid, &why),
             Input::EndedCleanly(has_shut_down) => self.recovery.on_last_shutdown(has_shut_down),
             Input::LastShutdown { start, has_shut_down } => {
-                if self.server.on_last_shutdown(&start, has_shut_down) {
+                if self.server.history.on_last_shutdown(&start, has_shut_down) {
                     self.publish_view();
                 }
             }
             Input::ServerPaths { paths, disks, as_root } => {
-                self.server.watch_tmpdirs(out, &paths.tmp, as_root);
+                self.server.tmpdirs.watch(out, &paths.tmp, as_root);
                 self.server.on_paths(server_cx, out, *paths, disks, as_root)
             }
             Input::Disk(probe) => {
-                self.server.on_tmpdir_probe(&probe);
+                self.server.tmpdirs.on_probe(&probe);
                 self.server.on_disk(server_cx, out, *probe);
             }
             Input::DiskProbePending { dir, is_stalled } => self.server.on_disk_waits(&dir, is_stalled),
             Input::Committing { began, found } => self.server.on_committing(server_cx, out, began, &found),
-            Input::CloneChecked(result) => self.server.on_clone_checked(self.now, out, &result),
-            Input::ApplierTables(tables) => self.server.on_applier_tables(self.now, tables),
+            Input::CloneChecked(result) => self.server.clone_watch.on_checked(self.now, out, &result),
+            Input::ApplierTables(tables) => self.server.backlog.on_applier_tables(self.now, tables),
             Input::Locks(result) => self.server.on_locks(out, result),
             Input::SessionKillFailed(why) => self.out.log_warning(kill_failed_warning(&why)),
             Input::Connections(result) => self.server.on_connections(server_cx, out, result),
             Input::LoggedIn { attempt, result } => {
-                let event = self.server.on_logged_in(server_cx, attempt, result);
+                let event = self.server.logins.on_logged_in(server_cx, attempt, result);
                 self.step_if(event);
             }
             Input::Pinged { node, answered } => self.members.links.on_pinged(self.now, &node, answered),
@@ -597,7 +597,7 @@ impl Node {
                 if self.departure.on_stop(cx, out, &mut self.archive) {
                     self.switchover.on_stop(cx, out);
                 }
-                self.server.retry_logins();
+                self.server.logins.retry();
             }
             Input::PortsClosed => self.departure.on_ports_closed(self.now),
         }

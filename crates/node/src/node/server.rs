@@ -22,7 +22,7 @@ impl Node {
                 self.server.on_observation_ok(&server_context!(self), &mut self.out);
                 self.take_state(state);
                 self.archive.on_observation(&context!(self), &mut self.out, began);
-                self.server.ask_for_logs(&server_context!(self), &mut self.out);
+                self.server.logs.ask_if_due(&server_context!(self), &mut self.out);
             }
             Err(error) => {
                 self.server.on_observation_error(&server_context!(self), &mut self.out, &error);
@@ -74,10 +74,10 @@ impl Node {
 
     /// S3: a doubt is saved before the new paths replace the evidence for it.
     pub(super) fn on_logs(&mut self, paths: LogPaths) {
-        if self.server.has_renamed_relay_logs(&paths) {
+        if self.server.logs.has_renamed_relay_logs(&paths) {
             self.step(Event::RelayLogsRenamed);
         }
-        self.server.on_logs(&mut self.out, paths);
+        self.server.logs.on_logs(&mut self.out, paths);
     }
 
     pub(super) fn on_classified(
@@ -86,7 +86,7 @@ impl Node {
         classification: Result<Classification, HostError>,
     ) {
         if self.server.on_classified(&server_context!(self), &mut self.out, reading, classification) {
-            let position = self.server.take_position();
+            let position = self.server.harmless.take_position();
             self.publish_view();
             self.step_if(position);
         }

@@ -78,7 +78,7 @@ impl Node {
             holds_binlogs: self.holds_binlogs(),
             service_address: self.address.status(),
             outage: self.reports.outage(&context!(self)),
-            promotion: self.server.promotion_progress(self.now),
+            promotion: self.server.backlog.promotion_progress(self.now),
             last_promotion: self.reports.last_promotion.clone(),
             config_path: self.agent.config_path.clone(),
             settings: settings(&self.config),

@@ -109,7 +109,7 @@ impl Rebuild {
         let ended = |how| last.is_some_and(|job| job.journal.ended == Some(how));
         auto.has_failed |= ended(Ended::Failed);
         let waits = manual_start_reason(policy, ended(Ended::Cancelled), auto.has_failed).map(str::to_owned);
-        let waits = waits.or_else(|| cx.server.is_applier_held().then(|| HELD.to_owned()));
+        let waits = waits.or_else(|| cx.server.until.is_applier_held().then(|| HELD.to_owned()));
         let cause = if only_copy.is_some() { BlockCause::OnlyCopy } else { BlockCause::Operator };
         if let Some(why) = only_copy.or(waits) {
             return auto.block(now, out, BlockedRepair::new(cause, why, ""));

@@ -27,7 +27,7 @@ impl Recovery {
     /// Advances the check and returns whether the server may start.
     pub(super) fn prevent_gtid_reuse(&mut self, cx: &Context, out: &mut Out, paths: &LogPaths) -> bool {
         if self.crash.gtid_reuse == GtidReuseCheck::NotStarted {
-            let (history, boot) = (cx.server.history().last_run(), cx.agent.boot.clone());
+            let (history, boot) = (cx.server.history.last_run(), cx.agent.boot.clone());
             // MariaDB's numbers begin anew with each term.
             let numbers_gtids_by_term =
                 paths.server_uuid.is_some_and(|uuid| mariadb::server_of(&uuid).is_some());

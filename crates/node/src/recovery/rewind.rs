@@ -188,7 +188,7 @@ impl Recovery {
         let waiting = Waiting {
             waited_ms: millis(now - self.crash.alone_since.unwrap_or(since)),
             election_ms: millis(cx.clock.election()),
-            primary_in: cx.server.history().primary_in(),
+            primary_in: cx.server.history.primary_in(),
             leads: cx.core.state() == State::Leader,
             needed,
             outlook,
@@ -206,7 +206,7 @@ impl Recovery {
                 self.clear(out, why);
                 // Waiting longer would not have allowed a rewind.
                 if self.crash.keeps_tail
-                    && let Some(cause) = cx.server.history().known().and_then(|run| run.degraded.as_ref())
+                    && let Some(cause) = cx.server.history.known().and_then(|run| run.degraded.as_ref())
                 {
                     self.crash.refused = Some(format!("the crashed primary is not rewound: {cause}. {HINT}"));
                 }
@@ -221,7 +221,7 @@ impl Recovery {
     /// Finds out whether an election is possible, if the wait for one may save a rebuild.
     fn outlook(&mut self, cx: &Context, out: &mut Out, config: &GroupConfig, paths: &LogPaths) -> Outlook {
         let may_rewind =
-            cx.server.history().known().is_some_and(|run| run.primary_in.is_some() && run.degraded.is_none());
+            cx.server.history.known().is_some_and(|run| run.primary_in.is_some() && run.degraded.is_none());
         if !may_rewind
             || self.crash.is_limited
             || cx.core.leader().is_some()
@@ -237,7 +237,7 @@ impl Recovery {
 
     fn track_leader(&mut self, cx: &Context, now: Instant) {
         let term = cx.core.record().term;
-        let newer = cx.server.history().primary_in().is_some_and(|own| term > own);
+        let newer = cx.server.history.primary_in().is_some_and(|own| term > own);
         let Some((id, info)) = cx.core.followed().filter(|_| newer) else {
             if self.crash.heard.take().is_some()
                 && self.crash.since.is_some_and(|at| now - at < LEADER_WAIT_MAX)
@@ -333,7 +333,7 @@ impl Recovery {
             self.refuse(out, "the server_uuid of the data directory is unknown", HINT);
             return None;
         };
-        let mut history = cx.server.history().known().cloned();
+        let mut history = cx.server.history.known().cloned();
         if let Some(history) = history.as_mut().filter(|_| comparison.found.shut_down) {
             history.degraded.get_or_insert_with(|| SHUT_DOWN.to_owned());
         }
@@ -347,9 +347,9 @@ impl Recovery {
             history,
             was_open: cx
                 .server
-                .history()
+                .history
                 .primary_in()
-                .is_some_and(|term| cx.server.history().was_promoted_in(term)),
+                .is_some_and(|term| cx.server.history.was_promoted_in(term)),
             boot: cx.agent.boot.clone(),
         };
         match decide(&facts) {

@@ -202,7 +202,9 @@ impl Comparisons {
             self.requested = None;
             self.next_one();
         }
-        let Some(tables) = self.waiting.front().filter(|_| !cx.server.is_applier_held()) else { return };
+        let Some(tables) = self.waiting.front().filter(|_| !cx.server.until.is_applier_held()) else {
+            return;
+        };
         let is_voter = cx.core.config().is_some_and(|config| config.is_voter(cx.core.id()));
         let lag_us = cx.server.replication().and_then(|replication| replication.lag_us);
         let Some(patience) = patience(is_voter, lag_us) else { return };

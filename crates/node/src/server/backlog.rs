@@ -1,6 +1,6 @@
 //! T5: watches a promotion that waits for the applier, for the election core and for the status.
 
-use super::Server;
+use super::local::Local;
 use crate::clock::millis;
 use crate::{Action, Out, Query, ServerContext};
 use std::time::{Duration, Instant};
@@ -12,8 +12,13 @@ const YIELD_DELAY: Duration = Duration::from_secs(1);
 /// The time between two queries for the applier's tables.
 const TABLES_INTERVAL: Duration = Duration::from_secs(1);
 
+#[derive(Default)]
+pub(crate) struct BacklogWatch {
+    wait: Option<ApplierWait>,
+}
+
 /// A promotion's wait for the applier.
-pub(super) struct ApplierWait {
+struct ApplierWait {
     since: Instant,
     /// The number of unapplied transactions when the wait began.
     total: u64,
@@ -23,15 +28,15 @@ pub(super) struct ApplierWait {
     next_query: Option<Instant>,
 }
 
-impl Server {
+impl BacklogWatch {
     /// Returns an event when a backlog begins or ceases to delay this node's promotion. Called in every turn.
     #[must_use]
-    pub(crate) fn watch_backlog(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
-        let Some((backlog, remaining)) = self.promotion_backlog(cx) else {
-            self.applier_wait = None;
+    pub(super) fn check(&mut self, cx: &ServerContext, local: &Local, out: &mut Out) -> Option<Event> {
+        let Some((backlog, remaining)) = promotion_backlog(cx, local) else {
+            self.wait = None;
             return cx.core.backlog().is_some().then_some(Event::Applying(None));
         };
-        let wait = self.applier_wait.get_or_insert_with(|| ApplierWait {
+        let wait = self.wait.get_or_insert_with(|| ApplierWait {
             since: cx.now,
             total: remaining,
             remaining,
@@ -47,35 +52,34 @@ impl Server {
             .then_some(Event::Applying(Some(backlog)))
     }
 
-    /// Returns the backlog that a promotion waits for, and its size. A stopped applier is a failed promotion instead (L2).
-    fn promotion_backlog(&self, cx: &ServerContext) -> Option<(Backlog, u64)> {
-        if !self.local.is_promoting() {
-            return None;
-        }
-        let server = self.local.server()?;
-        let replication = server.replication.as_ref().filter(|replication| replication.applier_running)?;
-        let remaining = server.unapplied_count().at_least();
-        // MariaDB replays its relay logs without auto-position after a restart, and cannot receive meanwhile.
-        let source = replication
-            .auto_position
-            .then(|| (cx.peers.name_for(&replication.source.host), replication.source.port));
-        (remaining > 0)
-            .then_some((Backlog { source, pins_source: server.repoint_drops_relay_logs }, remaining))
-    }
-
     pub(crate) fn on_applier_tables(&mut self, now: Instant, tables: Vec<String>) {
-        if let Some(wait) = &mut self.applier_wait {
+        if let Some(wait) = &mut self.wait {
             wait.tables = tables;
             wait.next_query = Some(now + TABLES_INTERVAL);
         }
     }
 
     pub(crate) fn promotion_progress(&self, now: Instant) -> Option<PromotionProgress> {
-        self.applier_wait.as_ref().map(|wait| PromotionProgress {
+        self.wait.as_ref().map(|wait| PromotionProgress {
             waited_ms: millis(now - wait.since),
             applied: wait.total.saturating_sub(wait.remaining),
             remaining: wait.remaining,
             tables: wait.tables.clone(),
         })
     }
+}
+
+/// Returns the backlog that a promotion waits for, and its size. A stopped applier is a failed promotion instead (L2).
+fn promotion_backlog(cx: &ServerContext, local: &Local) -> Option<(Backlog, u64)> {
+    if !local.is_promoting() {
+        return None;
+    }
+    let server = local.server()?;
+    let replication = server.replication.as_ref().filter(|replication| replication.applier_running)?;
+    let remaining = server.unapplied_count().at_least();
+    // MariaDB replays its relay logs without auto-position after a restart, and cannot receive meanwhile.
+    let source = replication
+        .auto_position
+        .then(|| (cx.peers.name_for(&replication.source.host), replication.source.port));
+    (remaining > 0).then_some((Backlog { source, pins_source: server.repoint_drops_relay_logs }, remaining))
 }

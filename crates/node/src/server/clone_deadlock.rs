@@ -4,7 +4,6 @@
 //! commit may be waiting for its turn behind a blocked XA statement. The applier then stalls for a minute, after which
 //! the server ignores the block that keeps the copy's data and GTIDs consistent.
 
-use super::Server;
 use super::local::Local;
 use crate::{Action, Out, Query};
 use std::time::{Duration, Instant};
@@ -21,7 +20,7 @@ const XA_MEMORY: Duration = Duration::from_secs(3_600);
 
 /// Schedules the checks of one replica, and remembers its XA activity.
 #[derive(Debug, Default)]
-pub(super) struct CloneWatch {
+pub(crate) struct CloneWatch {
     sampled_at: Option<Instant>,
     checked_at: Option<Instant>,
     check_pending: bool,
@@ -61,30 +60,19 @@ impl CloneWatch {
     }
 
     /// Records the result of a check.
-    fn on_checked(&mut self, now: Instant, result: &Result<CloneFindings, SqlError>) {
+    pub(crate) fn on_checked(
+        &mut self,
+        now: Instant,
+        out: &mut Out,
+        result: &Result<CloneFindings, SqlError>,
+    ) {
         self.check_pending = false;
         let Ok(found) = result else { return };
         if found.xa_count != self.xa_count && found.xa_count > 0 {
             self.last_xa = Some(now);
         }
         self.xa_count = found.xa_count;
-    }
-
-    /// Returns whether a CLONE of this replica risks the deadlock.
-    fn may_deadlock(&self, now: Instant) -> bool {
-        self.last_xa.is_some_and(|at| now - at < XA_MEMORY)
-    }
-}
-
-impl Server {
-    pub(crate) fn on_clone_checked(
-        &mut self,
-        now: Instant,
-        out: &mut Out,
-        result: &Result<CloneFindings, SqlError>,
-    ) {
-        self.clone_watch.on_checked(now, result);
-        if result.as_ref().is_ok_and(|found| found.aborted) {
+        if found.aborted {
             out.log_warning(
                 "aborted a CLONE of this replica, because it deadlocked with an XA transaction in the applier: copy \
                  the primary instead".to_owned(),
@@ -92,8 +80,9 @@ impl Server {
         }
     }
 
-    pub(crate) fn clone_may_deadlock(&self, now: Instant) -> bool {
-        self.local.server().is_some_and(|server| server.replication.is_some())
-            && self.clone_watch.may_deadlock(now)
+    /// Returns whether a CLONE of this replica risks the deadlock.
+    pub(super) fn may_deadlock(&self, now: Instant, local: &Local) -> bool {
+        local.server().is_some_and(|server| server.replication.is_some())
+            && self.last_xa.is_some_and(|at| now - at < XA_MEMORY)
     }
 }

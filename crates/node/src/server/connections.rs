@@ -1,7 +1,8 @@
 //! L6: raises `max_connections` when clients leave no connection for replicas. The limit is restored later, whatever
 //! the node's role is by then.
 
-use super::Server;
+use super::history::HistoryFile;
+use super::local::Local;
 use crate::{Action, Out, Query, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
@@ -18,40 +19,37 @@ pub(crate) struct ConnectionWatch {
     asked_at: Option<Instant>,
 }
 
-impl Server {
-    pub(super) fn check_connections(&mut self, cx: &ServerContext, out: &mut Out) {
-        let interval = match (refused_replicas(cx), self.history.connection_limit()) {
+impl ConnectionWatch {
+    pub(super) fn check(&mut self, cx: &ServerContext, local: &Local, history: &HistoryFile, out: &mut Out) {
+        let interval = match (refused_replicas(cx), history.connection_limit()) {
             (1.., _) => EXHAUSTED_INTERVAL,
             (0, Some(_)) => RAISED_INTERVAL,
             (0, None) => return,
         };
-        let is_due = self.connections.asked_at.is_none_or(|at| cx.now - at >= interval);
-        if self.connections.query_pending || !is_due || self.local.server.is_none() {
+        let is_due = self.asked_at.is_none_or(|at| cx.now - at >= interval);
+        if self.query_pending || !is_due || local.server.is_none() {
             return;
         }
-        self.connections = ConnectionWatch { query_pending: true, asked_at: Some(cx.now) };
+        *self = ConnectionWatch { query_pending: true, asked_at: Some(cx.now) };
         out.act(Action::Query(Query::Connections));
     }
 
-    pub(crate) fn on_connections(
+    pub(super) fn on_connections(
         &mut self,
         cx: &ServerContext,
+        history: &mut HistoryFile,
         out: &mut Out,
         result: Result<Connections, SqlError>,
     ) {
-        self.connections.query_pending = false;
+        self.query_pending = false;
         // The next check retries.
         let Ok(observed) = result else { return };
         let others = cx.core.config().map_or(0, |config| config.members.len().saturating_sub(1));
         let connection_limit =
-            ConnectionLimit::of(self.history.connection_limit(), observed, refused_replicas(cx), others);
+            ConnectionLimit::of(history.connection_limit(), observed, refused_replicas(cx), others);
         // Save first, so that a restarted agent knows the original limit.
-        self.history.set_connection_limit(if connection_limit.is_over() {
-            None
-        } else {
-            Some(connection_limit)
-        });
-        self.save_history(out);
+        history.set_connection_limit(if connection_limit.is_over() { None } else { Some(connection_limit) });
+        history.save(out);
         if connection_limit.limit == observed.limit {
             return;
         }

@@ -2,7 +2,6 @@
 
 use super::Server;
 use super::disk::Disks;
-use super::marker_wait::HeldMarker;
 use super::observation::has_waiting_commits;
 use super::observation_errors::ObservationErrors;
 use super::space_waiters::SpaceWaiters;
@@ -24,7 +23,6 @@ pub(crate) struct FaultWatch {
     pub(super) commits: Commits,
     commit_clock: CommitClock,
     commit_groups: CommitGroupWatch,
-    pub(super) marker: Option<HeldMarker>,
     pub(super) applier: ApplierWatch,
     pub(super) overload: Overload,
     pub(super) observation_errors: ObservationErrors,
@@ -197,7 +195,13 @@ impl Server {
     pub(crate) fn on_disk(&mut self, cx: &ServerContext, out: &mut Out, probe: DiskProbe) {
         let DiskProbe { dir, report, place, binlog_bytes } = probe;
         if self.fault_watch.disks.is_one_of_several(&dir) {
-            self.record_disk_state(out, &dir.to_string_lossy(), &report);
+            self.history.record_disk_state(
+                &self.local,
+                self.logs.paths(),
+                out,
+                &dir.to_string_lossy(),
+                &report,
+            );
         }
         let watch = &mut self.fault_watch;
         if watch.disks.is_watched(&dir) {

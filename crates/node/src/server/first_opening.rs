@@ -29,7 +29,7 @@ impl Server {
     /// Exempts a server that clients already write to. Its commits had no replica to wait for before either.
     pub(crate) fn on_taken_over(&mut self, out: &mut Out) {
         self.history.set_new(false);
-        self.save_history(out);
+        self.history.save(out);
     }
 
     /// Returns the warning while the server must stay closed.

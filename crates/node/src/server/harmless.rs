@@ -4,6 +4,7 @@
 //! node classifies new transactions from the binary log before it reports them to the election core.
 
 use super::Server;
+use super::local::Local;
 use super::repair::own_writes_since;
 use crate::{Action, Out, ScanScope, ServerContext};
 use std::time::{Duration, Instant};
@@ -12,7 +13,7 @@ use xenon_election::{Event, Message, NodeId, Position, Refusal, Ticket};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::observation::ServerState;
 use xenon_plan::takeover::{OwnHistory, lets_its_source_lead, may_stay, source};
-use xenon_plan::{BinlogPosition, Classification, HostError, Search, brief};
+use xenon_plan::{BinlogPosition, Classification, HostError, LogPaths, Search, brief};
 
 /// The delay before searching again for transactions that may have been only in the relay log.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -143,29 +144,12 @@ impl HarmlessTransactions {
         self.own =
             Some(OwnTransactions { uuid: state.server_uuid, gtids, closed: state.super_read_only, ends });
     }
-}
-
-impl Server {
-    /// F2: returns the harmless transactions that only this server has.
-    pub(super) fn harmless_here(&self, cx: &ServerContext) -> GtidSet {
-        if self.is_repairing(cx) {
-            // C6: their rows reach the other members with the rebuild.
-            return self.writes_in_applied_term().unwrap_or_else(|| self.written_as_replica());
-        }
-        let known = self.confirmed_harmless();
-        if let Some((_, leader)) = cx.core.followed() {
-            let lacked = known.subtract(&leader.received);
-            // The leader may not have reported its own latest transactions, such as its marker.
-            return leader.server_uuid.map(|uuid| lacked.without_uuid(&uuid)).unwrap_or_default();
-        }
-        known.intersect(&self.written_as_replica())
-    }
 
     /// Returns the harmless set. MariaDB reports only each server's last sequence number, so there a server's
     /// transactions count only if the last one is known to be harmless.
-    fn confirmed_harmless(&self) -> GtidSet {
-        let known = self.harmless.known();
-        let Some(server) = self.local.server().filter(|server| server.has_ordered_gtids) else {
+    fn confirmed_harmless(&self, local: &Local) -> GtidSet {
+        let known = self.known();
+        let Some(server) = local.server().filter(|server| server.has_ordered_gtids) else {
             return known;
         };
         let ends_harmlessly = |uuid: &Uuid| known.last_number(uuid) >= server.executed.last_number(uuid);
@@ -175,67 +159,57 @@ impl Server {
             .fold(GtidSet::new(), |confirmed, uuid| confirmed.union(&known.only_uuid(&uuid)))
     }
 
-    /// MariaDB: returns this server's own transactions since the start of its relay log's last unapplied term. Only the
-    /// leader writes in a term, so the server wrote these as a replica.
-    fn written_as_replica(&self) -> GtidSet {
-        if let Some(server) = self.local.server()
-            && server.has_ordered_gtids
-            && let Some(term) = mariadb::last_term(&server.unapplied())
-        {
-            own_writes_since(server, term)
-        } else {
-            GtidSet::new()
-        }
-    }
-
-    /// MariaDB: returns whether a row written here will stop the applier, which may not have run since a restart.
-    pub(crate) fn own_write_blocks_relay_log(&self) -> bool {
-        !self.harmless.known().contains_set(&self.written_as_replica())
-    }
-
     /// Records the server's source and its own transactions, until the cluster's first election.
     pub(crate) fn record_source(&mut self, cx: &ServerContext, state: &ServerState) {
         if cx.core.config().is_none_or(|config| config.id.term == 0) {
-            self.harmless.pre_cluster.source = source(state).or(self.harmless.pre_cluster.source);
-            self.harmless.pre_cluster.own = state.executed.only_uuid(&state.server_uuid);
+            self.pre_cluster.source = source(state).or(self.pre_cluster.source);
+            self.pre_cluster.own = state.executed.only_uuid(&state.server_uuid);
         }
     }
 
     /// Classifies the new local transactions in each raw observation.
-    pub(super) fn find_harmless(&mut self, cx: &ServerContext, out: &mut Out, state: &ServerState) {
+    pub(super) fn find_harmless(
+        &mut self,
+        cx: &ServerContext,
+        paths: Option<&LogPaths>,
+        out: &mut Out,
+        state: &ServerState,
+    ) {
         self.record_source(cx, state);
         if state.has_ordered_gtids {
-            let reused = self.harmless.drop_stale_verdicts(&state.executed);
+            let reused = self.drop_stale_verdicts(&state.executed);
             if !reused.is_empty() {
-                self.read_binlog(out, reused, Search::Everywhere, ScanScope::Recent);
+                self.read_binlog(paths, out, reused, Search::Everywhere, ScanScope::Recent);
             }
         }
         let new_local_writes =
-            if state.super_read_only { self.harmless.new_local_writes(&state.executed) } else { None };
-        self.harmless.record_own(state);
+            if state.super_read_only { self.new_local_writes(&state.executed) } else { None };
+        self.record_own(state);
         if let Some((new, from)) = new_local_writes {
-            self.read_binlog(out, new, Search::Since(from), ScanScope::Recent);
+            self.read_binlog(paths, out, new, Search::Since(from), ScanScope::Recent);
         }
     }
 
     /// V2, V3: reports the frozen position once its new transactions are classified. Unclassified, they could veto a
     /// candidate.
     #[must_use]
-    pub(crate) fn on_position(
+    pub(super) fn on_position(
         &mut self,
+        local: &Local,
+        paths: Option<&LogPaths>,
         out: &mut Out,
         ticket: Ticket,
         result: Result<GtidSet, String>,
     ) -> Option<Event> {
         if let Ok(received) = &result {
             // Observations start this scan for a running server, but a dead server has none.
-            if self.local.server.is_none()
-                && let Some((new, from)) = self.harmless.new_local_writes(received)
+            if local.server.is_none()
+                && let Some((new, from)) = self.new_local_writes(received)
             {
-                self.read_binlog(out, new, Search::Since(from), ScanScope::Recent);
+                self.read_binlog(paths, out, new, Search::Since(from), ScanScope::Recent);
             }
-            if self.harmless.is_scanning_recent() {
-                self.harmless.frozen = Some((ticket, received.clone()));
+            if self.is_scanning_recent() {
+                self.frozen = Some((ticket, received.clone()));
                 return None;
             }
         }
@@ -246,54 +220,43 @@ impl Server {
     /// the next vote.
     pub(crate) fn classify_after_refusal(&mut self, to: &NodeId, message: &Message) {
         let Message::VoteReply { refusal: Some(Refusal::Behind { mine, .. }), .. } = message else { return };
-        let harmless = &mut self.harmless;
-        let Some(candidate) = harmless.candidate.take_if(|candidate| candidate.id == *to) else { return };
+        let Some(candidate) = self.candidate.take_if(|candidate| candidate.id == *to) else { return };
         let lacked = candidate.position.lacks(mine);
-        if candidate.server_uuid.is_some() && candidate.server_uuid == harmless.pre_cluster.source {
-            harmless.pre_cluster.lacked.union_with(&lacked);
+        if candidate.server_uuid.is_some() && candidate.server_uuid == self.pre_cluster.source {
+            self.pre_cluster.lacked.union_with(&lacked);
         }
-        harmless.queued.union_with(&harmless.unclassified(&lacked));
-        harmless.retry_at = None;
+        self.queued.union_with(&self.unclassified(&lacked));
+        self.retry_at = None;
     }
 
     /// Queues a scan of the local transactions that a voter lacks which has refused this node. That voter campaigns next.
-    pub(crate) fn classify_for_voter(&mut self, message: &Message) {
+    pub(super) fn classify_for_voter(&mut self, local: &Local, message: &Message) {
         let Message::VoteReply { refusal: Some(Refusal::Behind { mine: theirs, .. }), .. } = message else {
             return;
         };
-        let Some(server) = self.local.server() else { return };
+        let Some(server) = local.server() else { return };
         let lacked = server.executed.only_uuid(&server.server_uuid).subtract(&theirs.data);
-        self.harmless.queued.union_with(&self.harmless.unclassified(&lacked));
-    }
-
-    /// V8: returns why this node does not campaign yet in the cluster's first election.
-    pub(super) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
-        let is_early = cx.now - cx.agent.began < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();
-        if !is_early {
-            return None;
-        }
-        lets_its_source_lead(self.local.server()?)
+        self.queued.union_with(&self.unclassified(&lacked));
     }
 
     /// F2: accepts local transactions that predate the cluster and that the original primary never had. This works
     /// under any leader, because this agent may have started last.
-    fn accept_own_history(&mut self, cx: &ServerContext, out: &mut Out) {
-        let pre_cluster = &mut self.harmless.pre_cluster;
+    fn accept_own_history(&mut self, cx: &ServerContext, local: &mut Local, out: &mut Out) {
+        let pre_cluster = &mut self.pre_cluster;
         if pre_cluster.source.is_some() && cx.core.followed().is_some() {
             pre_cluster.lacked.union_with(&cx.core.unexplained().intersect(&pre_cluster.own));
         }
-        let (Some(server), PreClusterState { lacked, set_up, .. }) =
-            (&self.local.server, &self.harmless.pre_cluster)
+        let (Some(server), PreClusterState { lacked, set_up, .. }) = (&local.server, &self.pre_cluster)
         else {
             return;
         };
         let history = OwnHistory { uuid: &server.server_uuid, lacked, set_up, purged: &server.purged };
-        let accepted = may_stay(history).subtract(&self.harmless.found);
+        let accepted = may_stay(history).subtract(&self.found);
         if accepted.is_empty() {
             return;
         }
-        self.harmless.found.union_with(&accepted);
-        self.local.observe_soon = true;
+        self.found.union_with(&accepted);
+        local.observe_soon = true;
         out.log(
             EventKind::Config,
             format!(
@@ -305,9 +268,119 @@ impl Server {
         );
     }
 
+    /// Returns the transactions for a scan of the whole binary log. The set is empty if no scan is due.
+    fn transactions_to_scan(&self, cx: &ServerContext, local: &Local) -> GtidSet {
+        // After an agent restart, local transactions that block the relay log may be unclassified.
+        let blocking = if cx.core.followed().is_none() { written_as_replica(local) } else { GtidSet::new() };
+        if cx.leads() && blocking.is_empty() {
+            return GtidSet::new();
+        }
+        let unexplained = cx.core.unexplained().union(&blocking);
+        let has_nothing_to_scan = unexplained.is_empty() && self.queued.is_empty();
+        if has_nothing_to_scan || self.retry_at.is_some_and(|at| at > cx.now) {
+            return GtidSet::new();
+        }
+        let unclassified = self.unclassified(&unexplained.union(&self.queued));
+        match local.server() {
+            // Unapplied transactions are not in the binary log yet.
+            Some(server) => unclassified.intersect(&server.executed),
+            None => unclassified,
+        }
+    }
+
+    fn read_binlog(
+        &mut self,
+        paths: Option<&LogPaths>,
+        out: &mut Out,
+        wanted: GtidSet,
+        search: Search,
+        reading: ScanScope,
+    ) {
+        let Some(paths) = paths.cloned() else { return };
+        match reading {
+            ScanScope::Recent => self.recent_scans += 1,
+            ScanScope::Full => self.full_scan_running = true,
+        }
+        out.act(Action::ClassifyTransactions { reading, paths: Box::new(paths), wanted, search });
+    }
+
+    /// Records a scan result. Returns whether all scans that the election core waits for have finished.
+    #[must_use]
+    pub(super) fn on_classified(
+        &mut self,
+        cx: &ServerContext,
+        local: &mut Local,
+        out: &mut Out,
+        reading: ScanScope,
+        classification: Result<Classification, HostError>,
+    ) -> bool {
+        match reading {
+            ScanScope::Recent => self.recent_scans = self.recent_scans.saturating_sub(1),
+            ScanScope::Full => self.full_scan_running = false,
+        }
+        match classification {
+            Ok(Classification { harmless: found, others, set_up }) => {
+                self.found.union_with(&found);
+                self.others.union_with(&others);
+                self.pre_cluster.set_up.union_with(&set_up);
+                self.accept_own_history(cx, local, out);
+            }
+            // The transactions count as errant then, and the status names them.
+            Err(why) => {
+                out.warn(format!("the binary log does not show whether transactions change rows: {why}"));
+            }
+        }
+        if reading == ScanScope::Full {
+            self.queued = GtidSet::new();
+            self.retry_at = Some(cx.now + RETRY_INTERVAL);
+        }
+        !self.is_scanning_recent()
+    }
+
+    /// Returns the frozen position that was withheld during the scan.
+    pub(crate) fn take_position(&mut self) -> Option<Event> {
+        let (ticket, received) = self.frozen.take()?;
+        Some(Event::Frozen { ticket, result: Ok(received) })
+    }
+
+    pub(crate) fn record_candidate(&mut self, id: &NodeId, position: &Position, server_uuid: Option<Uuid>) {
+        self.candidate = Some(Candidate { id: id.clone(), position: position.clone(), server_uuid });
+    }
+}
+
+impl Server {
+    /// F2: returns the harmless transactions that only this server has.
+    pub(super) fn harmless_here(&self, cx: &ServerContext) -> GtidSet {
+        if self.is_repairing(cx) {
+            // C6: their rows reach the other members with the rebuild.
+            return self.writes_in_applied_term().unwrap_or_else(|| written_as_replica(&self.local));
+        }
+        let known = self.harmless.confirmed_harmless(&self.local);
+        if let Some((_, leader)) = cx.core.followed() {
+            let lacked = known.subtract(&leader.received);
+            // The leader may not have reported its own latest transactions, such as its marker.
+            return leader.server_uuid.map(|uuid| lacked.without_uuid(&uuid)).unwrap_or_default();
+        }
+        known.intersect(&written_as_replica(&self.local))
+    }
+
+    /// MariaDB: returns whether a row written here will stop the applier, which may not have run since a restart.
+    pub(crate) fn own_write_blocks_relay_log(&self) -> bool {
+        !self.harmless.known().contains_set(&written_as_replica(&self.local))
+    }
+
+    /// V8: returns why this node does not campaign yet in the cluster's first election.
+    pub(super) fn lets_its_source_lead(&self, cx: &ServerContext) -> Option<String> {
+        let is_early = cx.now - cx.agent.began < PRIMARY_FIRST_WINDOW && cx.core.has_never_had_a_leader();
+        if !is_early {
+            return None;
+        }
+        lets_its_source_lead(self.local.server()?)
+    }
+
     /// Scans unexplained transactions that may be harmless. Runs at the end of every turn.
     pub(crate) fn check_harmless(&mut self, cx: &ServerContext, out: &mut Out) {
-        self.accept_own_history(cx, out);
+        self.harmless.accept_own_history(cx, &mut self.local, out);
         self.track_binlog_reset(cx);
         if self.harmless.full_scan_running {
             return;
@@ -315,82 +388,22 @@ impl Server {
         if let Some(tail) = self.refused_tail(cx) {
             self.harmless.queue_refused_tail(tail);
         }
-        let wanted = self.transactions_to_scan(cx);
+        let wanted = self.harmless.transactions_to_scan(cx, &self.local);
         if !wanted.is_empty() {
-            self.read_binlog(out, wanted, Search::Everywhere, ScanScope::Full);
+            self.harmless.read_binlog(self.logs.paths(), out, wanted, Search::Everywhere, ScanScope::Full);
         }
     }
+}
 
-    /// Returns the transactions for a scan of the whole binary log. The set is empty if no scan is due.
-    fn transactions_to_scan(&self, cx: &ServerContext) -> GtidSet {
-        // After an agent restart, local transactions that block the relay log may be unclassified.
-        let blocking = if cx.core.followed().is_none() { self.written_as_replica() } else { GtidSet::new() };
-        if cx.leads() && blocking.is_empty() {
-            return GtidSet::new();
-        }
-        let unexplained = cx.core.unexplained().union(&blocking);
-        let has_nothing_to_scan = unexplained.is_empty() && self.harmless.queued.is_empty();
-        if has_nothing_to_scan || self.harmless.retry_at.is_some_and(|at| at > cx.now) {
-            return GtidSet::new();
-        }
-        let unclassified = self.harmless.unclassified(&unexplained.union(&self.harmless.queued));
-        match self.local.server() {
-            // Unapplied transactions are not in the binary log yet.
-            Some(server) => unclassified.intersect(&server.executed),
-            None => unclassified,
-        }
-    }
-
-    fn read_binlog(&mut self, out: &mut Out, wanted: GtidSet, search: Search, reading: ScanScope) {
-        let Some(paths) = self.logs.paths().cloned() else { return };
-        match reading {
-            ScanScope::Recent => self.harmless.recent_scans += 1,
-            ScanScope::Full => self.harmless.full_scan_running = true,
-        }
-        out.act(Action::ClassifyTransactions { reading, paths: Box::new(paths), wanted, search });
-    }
-
-    /// Records a scan result. Returns whether all scans that the election core waits for have finished.
-    #[must_use]
-    pub(crate) fn on_classified(
-        &mut self,
-        cx: &ServerContext,
-        out: &mut Out,
-        reading: ScanScope,
-        classification: Result<Classification, HostError>,
-    ) -> bool {
-        let harmless = &mut self.harmless;
-        match reading {
-            ScanScope::Recent => harmless.recent_scans = harmless.recent_scans.saturating_sub(1),
-            ScanScope::Full => harmless.full_scan_running = false,
-        }
-        match classification {
-            Ok(Classification { harmless: found, others, set_up }) => {
-                harmless.found.union_with(&found);
-                harmless.others.union_with(&others);
-                harmless.pre_cluster.set_up.union_with(&set_up);
-                self.accept_own_history(cx, out);
-            }
-            // The transactions count as errant then, and the status names them.
-            Err(why) => {
-                out.warn(format!("the binary log does not show whether transactions change rows: {why}"));
-            }
-        }
-        let harmless = &mut self.harmless;
-        if reading == ScanScope::Full {
-            harmless.queued = GtidSet::new();
-            harmless.retry_at = Some(cx.now + RETRY_INTERVAL);
-        }
-        !harmless.is_scanning_recent()
-    }
-
-    /// Returns the frozen position that was withheld during the scan.
-    pub(crate) fn take_position(&mut self) -> Option<Event> {
-        let (ticket, received) = self.harmless.frozen.take()?;
-        Some(Event::Frozen { ticket, result: Ok(received) })
-    }
-
-    pub(crate) fn record_candidate(&mut self, id: &NodeId, position: &Position, server_uuid: Option<Uuid>) {
-        self.harmless.candidate = Some(Candidate { id: id.clone(), position: position.clone(), server_uuid });
+/// MariaDB: returns this server's own transactions since the start of its relay log's last unapplied term. Only the
+/// leader writes in a term, so the server wrote these as a replica.
+fn written_as_replica(local: &Local) -> GtidSet {
+    if let Some(server) = local.server()
+        && server.has_ordered_gtids
+        && let Some(term) = mariadb::last_term(&server.unapplied())
+    {
+        own_writes_since(server, term)
+    } else {
+        GtidSet::new()
     }
 }

@@ -4,7 +4,6 @@
 //! The history is persisted because the agent may crash with mysqld. A fact that forbids a rewind is saved before it
 //! can become true. A fact that permits one may be saved late.
 
-use super::Server;
 use super::local::Local;
 use super::observation::{is_applier_running, is_semi_sync_source};
 use crate::{Action, Out, Query, StateFile, StateWrite};
@@ -343,7 +342,7 @@ impl HistoryFile {
     }
 
     /// Saves the history if it has changed.
-    pub(super) fn save(&mut self, out: &mut Out) {
+    pub(crate) fn save(&mut self, out: &mut Out) {
         if self.current == self.submitted {
             return;
         }
@@ -370,13 +369,11 @@ impl HistoryFile {
             || raises_limit
             || (forbids_rewind && current != submitted)
     }
-}
 
-impl Server {
     /// Records how the run before `start` ended. Returns whether the election core needs a new view.
     #[must_use]
     pub(crate) fn on_last_shutdown(&mut self, start: &str, has_shut_down: bool) -> bool {
-        let current = &mut self.history.current;
+        let current = &mut self.current;
         if current.start != start {
             return false;
         }
@@ -386,10 +383,17 @@ impl Server {
     }
 
     /// S3.25: records a probe of one of the server's several file systems.
-    pub(super) fn record_disk_state(&mut self, out: &mut Out, dir: &str, report: &DiskReport) {
-        let is_running = self.local.mysqld().is_some();
+    pub(super) fn record_disk_state(
+        &mut self,
+        local: &Local,
+        paths: Option<&LogPaths>,
+        out: &mut Out,
+        dir: &str,
+        report: &DiskReport,
+    ) {
+        let is_running = local.mysqld().is_some();
         if report.has_failed() {
-            let is_new = self.history.on_disk_failed(dir);
+            let is_new = self.on_disk_failed(dir);
             if is_new {
                 // The history cannot be saved if the agent's own directory is on that file system.
                 out.log_warning(format!(
@@ -400,31 +404,24 @@ impl Server {
             }
             if is_new && is_running {
                 // The start of this process had no reason to check the previous run.
-                self.history.check_last_shutdown(out, self.logs.paths());
+                self.check_last_shutdown(out, paths);
             }
         } else if report.written == WriteResult::Done && is_running {
-            self.history.on_disk_recovered(dir);
+            self.on_disk_recovered(dir);
         }
     }
 
     /// Records a role change before any step for the new role runs.
-    pub(super) fn record_role(&mut self, current_term: u64) {
-        if matches!(self.local.role, DesiredRole::Replica { .. }) {
-            self.history.current.first_followed.get_or_insert(current_term);
+    pub(super) fn record_role(&mut self, role: &DesiredRole, current_term: u64) {
+        if matches!(role, DesiredRole::Replica { .. }) {
+            self.current.first_followed.get_or_insert(current_term);
         }
-        if let DesiredRole::Primary { term, acknowledgements, only_while_connected, .. } = self.local.role {
-            self.history.on_leading(term);
-            self.position.on_leading(term);
+        if let DesiredRole::Primary { term, acknowledgements, only_while_connected, .. } = *role {
+            self.on_leading(term);
             if only_while_connected || acknowledgements == 0 {
-                self.history
-                    .degrade("commits waited for a replica only while one was connected (too few voters)");
+                self.degrade("commits waited for a replica only while one was connected (too few voters)");
             }
         }
-    }
-
-    /// Saves the history if it has changed. Called in every turn, before new work begins.
-    pub(crate) fn save_history(&mut self, out: &mut Out) {
-        self.history.save(out);
     }
 }
 

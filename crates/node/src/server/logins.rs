@@ -20,7 +20,7 @@ const CLOSED: &str = "its server accepts no new connections from any other voter
 
 /// The logins of the current term.
 #[derive(Default)]
-pub(super) struct LoginWatch {
+pub(crate) struct LoginWatch {
     term: Term,
     servers: BTreeMap<NodeId, WatchedServer>,
     last_attempt: u64,
@@ -157,9 +157,7 @@ impl LoginWatch {
         out.log_warning(format!("this node hands over, because {CLOSED}"));
         Some(Replacement::HandOver(target))
     }
-}
 
-impl Server {
     /// Returns the event for a handover that waits for this login.
     #[must_use]
     pub(crate) fn on_logged_in(
@@ -168,32 +166,33 @@ impl Server {
         attempt: u64,
         result: Result<(), SqlError>,
     ) -> Option<Event> {
-        let watch = &mut self.logins;
-        let (id, server) = watch.servers.iter_mut().find(|(_, server)| server.running == Some(attempt))?;
+        let (id, server) = self.servers.iter_mut().find(|(_, server)| server.running == Some(attempt))?;
         let outcome = result.as_ref().map(drop).map_err(|error| PeerLogins::cause(error).to_owned());
         server.running = None;
         server.logins.on_result(cx.now_ms(), result);
-        let target = watch.handover_target.take_if(|target| target == id)?;
+        let target = self.handover_target.take_if(|target| target == id)?;
         Some(Event::TargetLogin { target, result: outcome })
     }
 
     /// Returns the event that tells the election core of changed results. Observations cannot carry them, because a
     /// promotion withholds those.
     #[must_use]
-    pub(crate) fn report_logins(&self, cx: &ServerContext) -> Option<Event> {
-        let results = self.logins.results(cx);
+    pub(crate) fn report(&self, cx: &ServerContext) -> Option<Event> {
+        let results = self.results(cx);
         (cx.core.logins() != Some(&results)).then_some(Event::Logins(results))
     }
 
     /// Repeats the failed logins without their usual pause.
-    pub(crate) fn retry_logins(&mut self) {
-        for server in self.logins.servers.values_mut() {
+    pub(crate) fn retry(&mut self) {
+        for server in self.servers.values_mut() {
             if server.logins.retry_now() {
                 server.running = None;
             }
         }
     }
+}
 
+impl Server {
     /// Decides whether this leader gives up a server that accepts no new connections, and how.
     #[must_use]
     pub(crate) fn replace_if_closed(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Replacement> {

@@ -1,7 +1,5 @@
 //! V4: persists the log paths of a running mysqld, so that its position can be read from the files after a crash.
 
-use super::Server;
-use super::position::PositionFile;
 use crate::{Action, Out, Query, ServerContext, StateFile, StateWrite};
 use std::time::{Duration, Instant};
 use xenon_gtid::Uuid;
@@ -46,28 +44,23 @@ impl Logs {
         self.is_answered = false;
         true
     }
-}
 
-impl Server {
     /// Queries the paths if a refresh is due. Called after a successful observation.
-    pub(crate) fn ask_for_logs(&mut self, cx: &ServerContext, out: &mut Out) {
-        if self.logs.begin_query(cx.now) {
+    pub(crate) fn ask_if_due(&mut self, cx: &ServerContext, out: &mut Out) {
+        if self.begin_query(cx.now) {
             out.act(Action::Query(Query::Logs));
         }
     }
 
-    /// W4: forgets the paths and the position when the data directory is replaced. If the file survives an agent crash, its outdated
-    /// `server_uuid` invalidates it.
-    pub(crate) fn forget_logs(&mut self, out: &mut Out) {
-        self.logs = Logs::new(None);
+    /// If the file survives an agent crash, its outdated `server_uuid` invalidates it.
+    pub(super) fn forget(&mut self, out: &mut Out) {
+        *self = Logs::new(None);
         out.act(Action::WriteState(StateWrite::removed(StateFile::Logs)));
-        self.position = PositionFile::default();
-        out.act(Action::WriteState(StateWrite::removed(StateFile::Position)));
     }
 
     /// S3: returns whether a replica has left its relay logs behind. Their default names follow the host name.
     pub(crate) fn has_renamed_relay_logs(&self, paths: &LogPaths) -> bool {
-        self.logs.paths().is_some_and(|previous| {
+        self.paths().is_some_and(|previous| {
             previous.follows
                 && previous.server_uuid == paths.server_uuid
                 && previous.relay_log_index.file_name() != paths.relay_log_index.file_name()
@@ -75,8 +68,8 @@ impl Server {
     }
 
     pub(crate) fn on_logs(&mut self, out: &mut Out, paths: LogPaths) {
-        self.logs.is_answered = true;
-        if self.logs.paths.as_ref() == Some(&paths) {
+        self.is_answered = true;
+        if self.paths.as_ref() == Some(&paths) {
             return;
         }
         if let Ok(text) = serde_json::to_vec(&paths) {
@@ -84,12 +77,12 @@ impl Server {
             // with it.
             out.act(Action::WriteState(StateWrite::new(StateFile::Logs, text)));
         }
-        self.logs.paths = Some(paths);
+        self.paths = Some(paths);
     }
 
     /// I4: records the new `server_uuid` that the dead server was given.
     pub(crate) fn on_uuid_changed(&mut self, out: &mut Out, server_uuid: Uuid) {
-        if let Some(paths) = self.logs.paths() {
+        if let Some(paths) = self.paths() {
             self.on_logs(out, LogPaths { server_uuid: Some(server_uuid), ..paths.clone() });
         }
     }

@@ -12,34 +12,48 @@ use xenon_gtid::{Gtid, GtidSet};
 const WAITS_S: [u64; 5] = [1, 1, 1, 2, 2];
 
 /// A marker that enough voters have, and whose commit has not ended.
-pub(super) struct HeldMarker {
+struct HeldMarker {
     term: u64,
     since: Instant,
     interruptions: usize,
+}
+
+#[derive(Default)]
+pub(super) struct MarkerWatch {
+    held: Option<HeldMarker>,
+}
+
+impl MarkerWatch {
+    /// Records that enough voters have the marker of `term`. Returns whether to interrupt the step that waits for it.
+    fn interrupts(&mut self, now: Instant, term: u64, is_waiting: bool) -> bool {
+        self.held.take_if(|marker| marker.term != term);
+        let marker = self.held.get_or_insert(HeldMarker { term, since: now, interruptions: 0 });
+        let wait = WAITS_S.get(marker.interruptions).copied().map(Duration::from_secs);
+        let is_due = wait.is_some_and(|wait| now - marker.since >= wait);
+        let interrupts = is_due && is_waiting;
+        if interrupts {
+            marker.interruptions += 1;
+            marker.since = now;
+        }
+        interrupts
+    }
+
+    /// Returns whether the acknowledgement counts as lost.
+    fn is_lost(&self) -> bool {
+        self.held.as_ref().is_some_and(|marker| marker.interruptions > 0)
+    }
 }
 
 impl Server {
     /// Interrupts a promotion that waits in vain. From then on, returns the transactions for the next plan to release.
     pub(super) fn watch_marker(&mut self, cx: &ServerContext, out: &mut Out) -> Option<GtidSet> {
         let waiting = self.held_marker_and_releases(cx)?;
-        let term = cx.core.record().term;
-        self.fault_watch.marker.take_if(|marker| marker.term != term);
-        let marker =
-            self.fault_watch.marker.get_or_insert(HeldMarker { term, since: cx.now, interruptions: 0 });
-        let wait = WAITS_S.get(marker.interruptions).copied().map(Duration::from_secs);
-        let is_due = wait.is_some_and(|wait| cx.now - marker.since >= wait);
         let is_waiting = self.local.op.as_ref().is_some_and(|op| op.kind == OpKind::Plan);
-        let interrupts = is_due && is_waiting;
-        if interrupts {
-            marker.interruptions += 1;
-            marker.since = cx.now;
-        }
-        let is_lost = marker.interruptions > 0;
-        if interrupts {
+        if self.marker_watch.interrupts(cx.now, cx.core.record().term, is_waiting) {
             self.abort_op(cx, out);
         }
         // On MariaDB, repeating the marker's step releases it.
-        (is_lost && !self.local.server()?.waits_for_one).then_some(waiting)
+        (self.marker_watch.is_lost() && !self.local.server()?.waits_for_one).then_some(waiting)
     }
 
     /// Returns the marker of a promotion and the transactions behind it, if enough voters have them and they still wait.

@@ -1,6 +1,10 @@
 //! Manages the local server: its desired role, its observed state and the operations that reconcile them.
 //!
-//! [`Server`] owns all of this state. `local.rs` holds the part that most files share, and each other file has one job:
+//! [`Server`] consists of parts. `Local` has the state that most files share. Each other part is changed only through its
+//! own methods, which get `Local` or another part as an argument if they need it. The node calls a part directly where
+//! it needs no such argument. `impl Server` remains for the decisions that combine parts or work on `Local`.
+//!
+//! Each file has one job:
 //!
 //! | Subject | Files |
 //! |---|---|
@@ -62,7 +66,7 @@ mod warnings;
 pub(crate) use repair::Remedies;
 
 use crate::report::warnings::ActiveWarnings;
-use crate::{Mysqld, Out, SavedState, ServerContext};
+use crate::{Mysqld, Out, SavedState, ScanScope, ServerContext};
 use connections::ConnectionWatch;
 use faults::FaultWatch;
 use found_writable::FoundWritable;
@@ -78,21 +82,22 @@ use std::path::PathBuf;
 use std::time::Instant;
 use xenon_api::Warning;
 use xenon_config::Config;
+use xenon_election::{Event, Message, Ticket};
 use xenon_gtid::GtidSet;
 use xenon_plan::health::Health;
 use xenon_plan::observation::{Replication, ServerState};
 use xenon_plan::{
-    AcknowledgingList, DesiredRole, Faults, LockWait, LogPaths, SilenceWatch, SqlError, StallWatch,
-    ToPersist, UnsafeSetting,
+    AcknowledgingList, Classification, Connections, DesiredRole, Faults, HostError, LockWait, LogPaths,
+    SqlError, ToPersist, UnsafeSetting,
 };
 
 pub(crate) struct Server {
     local: Local,
-    logs: Logs,
-    history: HistoryFile,
-    position: PositionFile,
+    pub(crate) logs: Logs,
+    pub(crate) history: HistoryFile,
+    pub(crate) position: PositionFile,
     rejection: Option<rejection::Rejection>,
-    harmless: HarmlessTransactions,
+    pub(crate) harmless: HarmlessTransactions,
     pending_reset: Option<binlog_reset::PendingReset>,
     fault_watch: FaultWatch,
     found_writable: FoundWritable,
@@ -100,14 +105,14 @@ pub(crate) struct Server {
     non_members: NonMemberWatch,
     connections: ConnectionWatch,
     locks: LockWatch,
-    logins: logins::LoginWatch,
-    clone_watch: clone_deadlock::CloneWatch,
-    applier_wait: Option<backlog::ApplierWait>,
+    pub(crate) logins: logins::LoginWatch,
+    pub(crate) clone_watch: clone_deadlock::CloneWatch,
+    pub(crate) backlog: backlog::BacklogWatch,
+    marker_watch: marker_wait::MarkerWatch,
     donor: donor::DonorState,
-    until: until::Until,
-    tmpdirs: tmpdir::Tmpdirs,
-    stall: StallWatch,
-    silence: SilenceWatch,
+    pub(crate) until: until::Until,
+    pub(crate) tmpdirs: tmpdir::Tmpdirs,
+    replication_watch: stall::ReplicationWatch,
     /// The reason why this node keeps leading although it cannot serve.
     cannot_hand_over: Option<String>,
     logged_warnings: ActiveWarnings,
@@ -141,11 +146,11 @@ impl Server {
             locks: LockWatch::default(),
             logins: logins::LoginWatch::default(),
             clone_watch: clone_deadlock::CloneWatch::default(),
-            applier_wait: None,
+            backlog: backlog::BacklogWatch::default(),
+            marker_watch: marker_wait::MarkerWatch::default(),
             donor: donor::DonorState::default(),
             tmpdirs: tmpdir::Tmpdirs::default(),
-            stall: StallWatch::default(),
-            silence: SilenceWatch::default(),
+            replication_watch: stall::ReplicationWatch::default(),
             cannot_hand_over: None,
             logged_warnings: ActiveWarnings::default(),
         }
@@ -159,11 +164,62 @@ impl Server {
 
     /// Runs the periodic queries that are due. Called in every turn, after planning.
     pub(crate) fn run_due_queries(&mut self, cx: &ServerContext, out: &mut Out) {
-        self.check_connections(cx, out);
-        self.logins.check(cx, &self.local, out, self.silence.is_silent());
+        self.connections.check(cx, &self.local, &self.history, out);
+        self.logins.check(cx, &self.local, out, self.replication_watch.is_silent());
         self.clone_watch.check(cx.now, &self.local, out);
         self.locks.check(cx, &self.local, out);
         self.startup.check(cx.now, &self.local, &self.fault_watch.faults.disk, out);
+    }
+
+    #[must_use]
+    pub(crate) fn watch_backlog(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
+        self.backlog.check(cx, &self.local, out)
+    }
+
+    pub(crate) fn save_until_owner(&mut self, cx: &ServerContext, out: &mut Out, compares_tables: bool) {
+        let is_in_use = compares_tables || self.is_repairing(cx);
+        self.until.save_owner(&self.local, out, is_in_use);
+    }
+
+    /// W4: forgets the paths and the position when the data directory is replaced.
+    pub(crate) fn forget_logs(&mut self, out: &mut Out) {
+        self.logs.forget(out);
+        self.position.forget(out);
+    }
+
+    pub(crate) fn classify_for_voter(&mut self, message: &Message) {
+        self.harmless.classify_for_voter(&self.local, message);
+    }
+
+    #[must_use]
+    pub(crate) fn on_position(
+        &mut self,
+        out: &mut Out,
+        ticket: Ticket,
+        result: Result<GtidSet, String>,
+    ) -> Option<Event> {
+        self.harmless.on_position(&self.local, self.logs.paths(), out, ticket, result)
+    }
+
+    /// Returns whether all scans that the election core waits for have finished.
+    #[must_use]
+    pub(crate) fn on_classified(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        reading: ScanScope,
+        classification: Result<Classification, HostError>,
+    ) -> bool {
+        self.harmless.on_classified(cx, &mut self.local, out, reading, classification)
+    }
+
+    pub(crate) fn on_connections(
+        &mut self,
+        cx: &ServerContext,
+        out: &mut Out,
+        result: Result<Connections, SqlError>,
+    ) {
+        self.connections.on_connections(cx, &mut self.history, out, result);
     }
 
     pub(crate) fn on_locks(&mut self, out: &mut Out, result: Result<Vec<LockWait>, SqlError>) {
@@ -312,8 +368,8 @@ impl Server {
         self.logs.paths()
     }
 
-    pub(crate) fn history(&self) -> &HistoryFile {
-        &self.history
+    pub(crate) fn clone_may_deadlock(&self, now: Instant) -> bool {
+        self.clone_watch.may_deadlock(now, &self.local)
     }
 
     /// F2: returns the local transactions that change no rows.

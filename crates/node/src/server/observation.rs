@@ -62,7 +62,7 @@ impl Server {
 
     /// Completes an observation and passes it to the monitors while the previous one is still available.
     pub(crate) fn examine(&mut self, cx: &ServerContext, out: &mut Out, state: &mut ServerState) {
-        self.find_harmless(cx, out, state);
+        self.harmless.find_harmless(cx, self.logs.paths(), out, state);
         if state.binlog_file.is_empty()
             && let Some(previous) = self.local.server()
         {
@@ -78,12 +78,12 @@ impl Server {
             self.local.variables = None;
         }
         self.fault_watch.on_observation(cx, out, state);
-        self.watch_stall(cx, state);
+        self.replication_watch.on_observation(cx, &self.logins, state);
         self.until.observe(cx, state);
         self.non_members.on_observation(cx, &self.local, out, state);
         self.rejection = Rejection::after(self.rejection.take(), cx, state);
         self.position.on_observation(cx, &self.local, out, state, &self.harmless.known());
-        self.check_tail(cx);
+        self.history.check_tail(cx, &self.local.role);
         self.history.on_observation(&self.local, state, cx.core.may_repair_data());
     }
 

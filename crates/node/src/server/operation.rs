@@ -50,7 +50,7 @@ impl Server {
                 for planned in steps {
                     if let Step::ForgetOwn { gtids } = &planned.step {
                         self.harmless.expect_removal(gtids);
-                        self.position.is_agent_resetting = true;
+                        self.position.expect_reset();
                     }
                 }
             }

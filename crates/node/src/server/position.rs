@@ -1,7 +1,6 @@
 //! S3: records the server's position outside its data directory, and notices when the executed set shrinks, or gains
 //! transactions that the server has not applied.
 
-use super::Server;
 use super::local::Local;
 use super::observation::has_waiting_commits;
 use crate::{Action, Out, ServerContext, StateFile, StateWrite};
@@ -51,14 +50,14 @@ struct PrimarySample {
 
 /// The position in the last observation, by this agent or an earlier one.
 #[derive(Default)]
-pub(super) struct PositionFile {
+pub(crate) struct PositionFile {
     last: Option<SavedPosition>,
     is_unsaved: bool,
     saved_at: Option<Instant>,
     /// This agent has observed the server before.
     is_observed: bool,
     /// F3: the agent itself resets the binary log, or has done so since the last observation.
-    pub(super) is_agent_resetting: bool,
+    is_agent_resetting: bool,
     /// The next settled set, and the time at which it was observed.
     settling: Option<(Instant, GtidSet)>,
     /// The heartbeat whose transactions this server has yet to receive.
@@ -238,17 +237,25 @@ impl PositionFile {
             self.is_unsaved = true;
         }
     }
-}
 
-impl Server {
     /// Returns the time up to which the server is known to have received every commit.
     pub(crate) fn complete_until_unix_ms(&self) -> Option<u64> {
-        self.position.last.as_ref()?.complete_until_unix_ms
+        self.last.as_ref()?.complete_until_unix_ms
     }
 
     /// Returns the recorded `server_uuid` and received set.
-    pub(crate) fn recorded_position(&self) -> Option<(Uuid, GtidSet)> {
-        self.position.last.as_ref().map(|last| (last.server_uuid, last.received.clone()))
+    pub(crate) fn recorded(&self) -> Option<(Uuid, GtidSet)> {
+        self.last.as_ref().map(|last| (last.server_uuid, last.received.clone()))
+    }
+
+    /// F3: announces that the agent itself resets the binary log.
+    pub(super) fn expect_reset(&mut self) {
+        self.is_agent_resetting = true;
+    }
+
+    pub(super) fn forget(&mut self, out: &mut Out) {
+        *self = PositionFile::default();
+        out.act(Action::WriteState(StateWrite::removed(StateFile::Position)));
     }
 }
 

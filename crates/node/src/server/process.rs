@@ -44,12 +44,12 @@ impl Server {
         self.local.killed_while_stopping = false;
         out.log(EventKind::Mysqld, "starting mysqld, read-only");
         // An operator can start a crashed primary before its recovery has decided.
-        if cx.keeps_tail || self.has_undecided_tail(cx) {
+        if cx.keeps_tail || self.history.has_undecided_tail(cx) {
             // A restarted agent would otherwise admit applications to the tail.
             self.history.set_started_with_tail(true);
-            self.save_history(out);
+            self.history.save(out);
         }
-        let offline = self.has_rejected_tail(cx);
+        let offline = self.history.has_rejected_tail(cx);
         self.local.offline_is_ours |= offline;
         out.act(Action::StartMysqld { data_dir: self.data_dir(), agent_purges: cx.agent_purges, offline });
         self.local.starts += 1;
@@ -210,7 +210,7 @@ impl Server {
     pub(crate) fn has_never_started(&self) -> bool {
         self.local.failed_starts >= FAILED_STARTS_MIN
             && !self.local.has_answered
-            && self.recorded_position().is_none()
+            && self.position.recorded().is_none()
     }
 
     /// Returns how often mysqld has recently failed as the primary.

@@ -47,7 +47,7 @@ impl Server {
         };
         // The cause of an error may be gone if this agent has yet to start the applier.
         let has_failed = !replication.applier_running && self.local.threads_retry_at.is_some();
-        (has_failed || replication.delay_s > 0 || self.is_applier_held())
+        (has_failed || replication.delay_s > 0 || self.until.is_applier_held())
             && xenon_plan::relay_logs_block_following(source, &self.seen(cx))
     }
 
@@ -73,7 +73,7 @@ impl Server {
     ) {
         let seen = self.seen(cx);
         let mut plan = plan(&self.planned_role(cx), &seen);
-        self.plan_for_silence(cx, &mut plan);
+        self.replication_watch.plan_for_silence(cx, &self.local, &self.logins, &mut plan);
         if self.local.stale {
             plan = plan.without_observation();
         }
@@ -85,7 +85,7 @@ impl Server {
         self.withhold_opening(cx, &mut steps, replica_warning.is_some());
         warnings.extend(replica_warning);
         warnings.extend(self.donor_warning(cx));
-        warnings.extend(self.stall_warning(cx, &seen));
+        warnings.extend(self.replication_watch.stall_warning(cx, &self.local, &seen));
         self.local.plan_warnings = warnings;
         self.refresh_warnings(cx, others);
         // An empty plan must not hide the recovery work that the status shows.
@@ -129,7 +129,7 @@ impl Server {
             Step::StartMysqld => {
                 // Save before mysqld starts, because the last run's history does not apply to the next.
                 self.history.end_run();
-                self.save_history(out);
+                self.history.save(out);
                 self.start_mysqld(cx, out);
             }
             Step::KillMysqld => self.kill_mysqld(cx, out, &first.why),

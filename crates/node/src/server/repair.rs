@@ -89,7 +89,7 @@ impl Server {
                 "the XA branches {} are committed, although their transaction manager may have rolled them back",
                 list_xids(&server.undecided_xa)
             )
-        } else if self.is_applier_held() {
+        } else if self.until.is_applier_held() {
             "its applier continues past the operator's UNTIL condition".to_owned()
         } else if has_conflict || self.own_write_blocks_relay_log() {
             "its applier is restarted".to_owned()

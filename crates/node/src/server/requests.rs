@@ -40,7 +40,7 @@ impl Server {
         self.local.restarts.reset();
         self.local.monitor = true;
         if !self.local.is_in_transit() && !self.local.is_running() {
-            if self.has_undecided_tail(cx)
+            if self.history.has_undecided_tail(cx)
                 && cx.core.followed().is_some()
                 && cx.core.state() != State::Stopped
             {

@@ -52,7 +52,10 @@ impl Server {
         }
         local.role = role;
         self.watch_process(out);
-        self.record_role(cx.core.record().term);
+        self.history.record_role(&self.local.role, cx.core.record().term);
+        if let DesiredRole::Primary { term, .. } = self.local.role {
+            self.position.on_leading(term);
+        }
         schedule_observation(&mut self.local, cx.now);
     }
 

@@ -1,7 +1,6 @@
 //! Reports a full `tmpdir`. It causes no handover: small transactions still commit, and the statements that filled it
 //! would run on the next primary too.
 
-use super::Server;
 use crate::{Action, DiskProbe, DiskTarget, Out};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,7 +9,7 @@ use xenon_plan::disk::{Disk, DiskWatch};
 
 /// The temporary directories that share no disk with the server's data or logs.
 #[derive(Default)]
-pub(super) struct Tmpdirs(BTreeMap<PathBuf, DiskWatch>);
+pub(crate) struct Tmpdirs(BTreeMap<PathBuf, DiskWatch>);
 
 impl Tmpdirs {
     pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
@@ -24,14 +23,12 @@ impl Tmpdirs {
             Code::TmpdirFull.warning(text).about(dir.to_string())
         })
     }
-}
 
-impl Server {
     /// Starts probing these directories, and stops probing earlier ones.
-    pub(crate) fn watch_tmpdirs(&mut self, out: &mut Out, dirs: &[PathBuf], as_root: bool) {
-        let mut earlier = std::mem::take(&mut self.tmpdirs.0);
+    pub(crate) fn watch(&mut self, out: &mut Out, dirs: &[PathBuf], as_root: bool) {
+        let mut earlier = std::mem::take(&mut self.0);
         for dir in dirs {
-            self.tmpdirs.0.insert(dir.clone(), earlier.remove(dir).unwrap_or_default());
+            self.0.insert(dir.clone(), earlier.remove(dir).unwrap_or_default());
             out.act(Action::WatchDisk(DiskTarget { dir: dir.clone(), worker: None, as_root, binlog: None }));
         }
         for dir in earlier.into_keys() {
@@ -39,8 +36,8 @@ impl Server {
         }
     }
 
-    pub(crate) fn on_tmpdir_probe(&mut self, probe: &DiskProbe) {
-        if let Some(watch) = self.tmpdirs.0.get_mut(&probe.dir) {
+    pub(crate) fn on_probe(&mut self, probe: &DiskProbe) {
+        if let Some(watch) = self.0.get_mut(&probe.dir) {
             watch.on_report(probe.report.clone());
         }
     }

@@ -1,12 +1,12 @@
 //! F4: keeps the owner of the applier's `UNTIL` condition in a state file.
 
-use super::Server;
+use super::local::Local;
 use crate::{Action, Op, Out, ServerContext, StateFile, StateWrite};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{ApplierHold, Step, UntilOwner, UntilWatch};
 
-pub(super) struct Until {
-    pub(super) watch: UntilWatch,
+pub(crate) struct Until {
+    watch: UntilWatch,
     saved: Option<UntilOwner>,
     /// The agent is running statements with a condition of its own.
     is_in_use: bool,
@@ -47,29 +47,26 @@ impl Until {
             self.watch.observe(cx.now_ms(), replication);
         }
     }
-}
 
-impl Server {
     /// Returns whether only an operator may start the applier.
     pub(crate) fn is_applier_held(&self) -> bool {
-        self.until.watch.hold() == ApplierHold::Until
+        self.hold() == ApplierHold::Until
     }
 
     /// Saves a new owner before the next plan can make the server forget the condition.
-    pub(crate) fn save_until_owner(&mut self, cx: &ServerContext, out: &mut Out, compares_tables: bool) {
-        self.until.is_in_use = compares_tables || self.is_repairing(cx);
-        if self.until.is_in_use {
-            self.until.watch = UntilWatch::new(Some(UntilOwner::Agent));
-        } else if !self.is_running() {
-            self.until.end_grace();
-        } else if self.local.role_is_primary()
-            && self.observed().is_some_and(|server| server.replication.is_none())
+    pub(super) fn save_owner(&mut self, local: &Local, out: &mut Out, is_in_use: bool) {
+        self.is_in_use = is_in_use;
+        if self.is_in_use {
+            self.watch = UntilWatch::new(Some(UntilOwner::Agent));
+        } else if !local.is_running() {
+            self.end_grace();
+        } else if local.role_is_primary() && local.server().is_some_and(|server| server.replication.is_none())
         {
-            self.until.watch = UntilWatch::default();
+            self.watch = UntilWatch::default();
         }
-        let owner = self.until.watch.owner();
-        if self.until.saved != owner {
-            self.until.saved = owner;
+        let owner = self.watch.owner();
+        if self.saved != owner {
+            self.saved = owner;
             // The file is overwritten rather than removed, because a removal may not survive a power loss.
             let text = serde_json::to_vec(&owner).unwrap_or_default();
             out.act(Action::WriteState(StateWrite::new(StateFile::Until, text).awaited()));
@@ -78,6 +75,10 @@ impl Server {
 
     /// Ends a hold, because the data that it protected was replaced.
     pub(crate) fn release_applier(&mut self) {
-        self.until.watch = UntilWatch::default();
+        self.watch = UntilWatch::default();
+    }
+
+    pub(super) fn hold(&self) -> ApplierHold {
+        self.watch.hold()
     }
 }

@@ -66,7 +66,7 @@ impl Members {
         let loss = record.possible_loss.as_ref();
         let ago_ms = |at: &Instant| millis(cx.now - *at);
         let position = cx.core.position_hint();
-        let was_replica = position.as_ref().is_some_and(|it| cx.server.history().was_replica_in(it.marker));
+        let was_replica = position.as_ref().is_some_and(|it| cx.server.history.was_replica_in(it.marker));
         SurvivorFacts {
             cluster: config.map(|config| config.cluster),
             config: config.map(|config| config.id).unwrap_or_default(),
@@ -89,7 +89,7 @@ impl Members {
             repair: remedies.repair,
             delay_s: remedies.delay_s,
             has_lasting_fault: remedies.has_lasting_fault,
-            complete_until: cx.server.complete_until_unix_ms().map(cx.agent.calendar),
+            complete_until: cx.server.position.complete_until_unix_ms().map(cx.agent.calendar),
             primary: primary.map(|node| self.last_primary(cx, node.clone())),
             heard_ms_ago: cx.peers.heard().iter().map(|(id, at)| (id.clone(), ago_ms(at))).collect(),
         }
