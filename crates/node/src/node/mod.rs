@@ -1,7 +1,8 @@
-//! The `Node` type: its components, the dispatch of inputs, and the checks that end every turn.
+//! The `Node` type: its components, and the dispatch of inputs.
 
 pub(crate) mod admin;
 pub(crate) mod calls;
+mod checks;
 mod components;
 mod effects;
 mod replaced;
@@ -44,6 +45,7 @@ use crate::switchover::Switchover;
 use crate::switchover::drain::Drain;
 use crate::unlogged_writes::UnloggedWrites;
 use crate::{Action, Input, JoinMode, Op, Out, RewindOutcome, SurveyOutcome};
+use checks::checks;
 use effects::Pending;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -146,89 +148,6 @@ pub struct Node {
     reports: Reports,
 }
 
-/// The level-triggered checks that end every turn. A check that causes a save of the record runs again after the save.
-const CHECKS: &[fn(&mut Node)] = &[
-    |node| node.server.on_time(&server_context!(node)),
-    |node| node.peers.refresh_account_hosts(&node.core, &node.config),
-    |node| {
-        if node.server.gather_faults(&server_context!(node), &mut node.out) {
-            node.publish_view();
-        }
-    },
-    // Before the checks that may begin another handover.
-    |node| node.switchover.watch_preparation(&context!(node), &mut node.out, node.tasks.known()),
-    Node::check_maintenance,
-    // Runs before a mysqld exit is handled, because a caller may stop mysqld as soon as the pause is confirmed.
-    |node| node.switchover.answer_pause(&context!(node), &mut node.out),
-    |node| node.server.unblock_copy(&server_context!(node), &mut node.out),
-    Node::check_serving,
-    |node| node.reports.finish_resumption(&context!(node), &mut node.out),
-    |node| {
-        let event = node.server.check_first_opening(&server_context!(node));
-        node.step_if(event);
-    },
-    Node::replace_closed_primary,
-    |node| {
-        if node.departure.begin_leaving(&context!(node), &mut node.out, &mut node.archive) {
-            node.switchover.on_stop(&context!(node), &mut node.out);
-        }
-        if node.departure.check(&context!(node), &mut node.out) {
-            node.publish_view();
-        }
-    },
-    Node::advance_stop,
-    |node| {
-        let request = node.switchover.advance_disable(&context!(node), &mut node.out);
-        node.ask_core_if(request);
-    },
-    |node| node.server.history.save(&mut node.out),
-    Node::recover_dead_server,
-    |node| node.server.check_harmless(&server_context!(node), &mut node.out),
-    Node::drive_rebuild,
-    Node::save_until_owner,
-    Node::repair_relay_log,
-    |node| node.fencing.check(&context!(node), &mut node.out),
-    Node::update_leases,
-    Node::replan,
-    |node| node.drain.check(&context!(node), &mut node.out),
-    |node| {
-        let (target, exits) = (node.switchover.catching_up(), node.switchover.must_stop(node.now));
-        node.flow.check(&context!(node), &mut node.out, target, exits);
-    },
-    |node| node.recovery.comparisons.check(&context!(node), &mut node.out),
-    // A comparison that has just begun sets a condition of its own.
-    Node::save_until_owner,
-    |node| node.purge.check(&context!(node), &mut node.out),
-    |node| node.tasks.check(&context!(node), &mut node.out, node.switchover.is_stopping()),
-    |node| node.server.run_due_queries(&server_context!(node), &mut node.out),
-    |node| {
-        let event = node.server.logins.report(&server_context!(node));
-        node.step_if(event);
-    },
-    |node| node.address.hold(&context!(node), &mut node.out),
-    |node| node.switchover.check_schedule(&context!(node), &mut node.out, node.tasks.known()),
-    |node| {
-        let request = node.switchover.check_pause_end(&context!(node), &mut node.out);
-        node.ask_core_if(request);
-    },
-    |node| node.self_forming.check(&context!(node), &mut node.out),
-    |node| node.formation.reform_if_leaderless(&context!(node), &mut node.out),
-    |node| node.members.check(&context!(node), &mut node.out),
-    |node| node.losses.check(&context!(node), &mut node.out, node.rebuild.phase().is_some()),
-    |node| node.sites.check(&context!(node)),
-    |node| node.rebuild.missing_data.check(&context!(node), &mut node.out),
-    |node| node.server.log_warnings(&server_context!(node), &mut node.out),
-    |node| node.reports.flush_reports(&context!(node), &mut node.out),
-    |node| node.members.roster.check(&context!(node), &mut node.out),
-    |node| {
-        let request = node.server.continue_shutdown(&server_context!(node), &mut node.out);
-        node.ask_core_if(request);
-    },
-    Node::update_readiness,
-    |node| node.reports.count_turn(&context!(node), node.rebuild.outcomes()),
-    |node| node.server.observe_if_wanted(&mut node.out),
-];
-
 impl Node {
     /// Creates a node. Its initial actions are available from [`Node::poll`].
     pub fn start(start: Start, now: Instant, unix_ms: u64) -> Node {
@@ -269,7 +188,7 @@ impl Node {
             import: None,
             rng: Rng::new(start.seed),
             out: Out::new(now, unix_ms),
-            next_check: CHECKS.len(),
+            next_check: checks().count(),
             timers_due: false,
             core,
             rules: start.rules,
@@ -337,9 +256,10 @@ impl Node {
             self.on_input(input);
         }
         self.run_timers();
-        while !self.is_saving()
-            && let Some(check) = CHECKS.get(self.next_check)
-        {
+        for check in checks().skip(self.next_check) {
+            if self.is_saving() {
+                break;
+            }
             check(self);
             if !self.is_saving() {
                 self.next_check += 1;
