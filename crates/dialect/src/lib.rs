@@ -4,6 +4,7 @@
 //! [`Dialect::has_clone`], or for its [`Keywords`]. They test the flavor only to select flavor-specific code or queries.
 
 mod capabilities;
+mod identifier;
 mod keywords;
 pub mod lexer;
 mod redact;
@@ -14,6 +15,7 @@ mod support;
 mod tests;
 mod version;
 
+pub use identifier::identifier;
 pub use keywords::{Keywords, new_semi_sync_name, old_semi_sync_name};
 pub use redact::{error_without_credentials, log_without_credentials, without_credentials};
 pub use series::Series;

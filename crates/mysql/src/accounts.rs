@@ -271,12 +271,12 @@ fn without_patterns(name: &str) -> String {
     out
 }
 
-/// `` `…` `` with backquotes doubled.
+/// Quotes a name that an operator has given.
 fn identifier(what: &str, name: &str) -> Result<String, SqlError> {
     if name.is_empty() || name.chars().any(char::is_control) {
         return Err(SqlError::unsupported(what, "a name is empty or has a control character in it"));
     }
-    Ok(format!("`{}`", name.replace('`', "``")))
+    Ok(xenon_dialect::identifier(name))
 }
 
 impl AccountError {

@@ -2,6 +2,8 @@
 
 use xenon_plan::SqlError;
 
+pub use xenon_dialect::identifier;
+
 /// `'…'` with quotes and backslashes escaped.
 pub fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
@@ -16,11 +18,6 @@ pub fn quoted(text: &str) -> String {
     }
     out.push('\'');
     out
-}
-
-/// Quotes the name of a schema, table or column.
-pub fn identifier(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }
 
 /// As [`quoted`], for the places whose grammar takes no line break (hosts, accounts, passwords of replication).

@@ -137,8 +137,8 @@ async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
 
 /// Reads a definition that `information_schema` hides. MySQL 8.0.20 shows it there only to the view's definer.
 async fn show_view(server: &mut Server, schema: &str, name: &str) -> Result<String, Failure> {
-    let [schema, name] = [schema, name].map(|part| part.replace('`', "``"));
-    match server.query(&format!("SHOW CREATE VIEW `{schema}`.`{name}`")).await {
+    let [schema, name] = [schema, name].map(xenon_dialect::identifier);
+    match server.query(&format!("SHOW CREATE VIEW {schema}.{name}")).await {
         Ok(answer) => answer.values().map(|[_, statement, _, _]| text(statement)),
         // The view has been dropped, or the agent lacks SHOW VIEW.
         Err(Failure::Refused(_)) => Ok(String::new()),

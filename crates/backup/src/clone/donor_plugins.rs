@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xenon_dialect::ServerVersion;
 use xenon_mysql::link::{Link, Purpose, text, until};
-use xenon_mysql::literal::quoted;
+use xenon_mysql::literal::{identifier, quoted};
 use xenon_mysql::log_in;
 use xenon_plan::SqlError;
 
@@ -31,7 +31,7 @@ impl Scratch {
             log_in(&donor.host, donor.port, &donor.user, &donor.password, &donor.tls, until).await?;
         let wanted = active_plugins(&mut source, until).await?;
         for (name, library) in wanted.difference(&active_plugins(&mut recipient, until).await?) {
-            let sql = format!("INSTALL PLUGIN `{}` SONAME {}", name.replace('`', "``"), quoted(library));
+            let sql = format!("INSTALL PLUGIN {} SONAME {}", identifier(name), quoted(library));
             recipient.run(&format!("loading the donor's plugin {name}"), sql, until).await?;
         }
         Ok(())

@@ -10,6 +10,7 @@ use crate::views::Object;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
+use xenon_dialect::identifier;
 use xenon_restore::{LogEntry, LogFilter, read_log};
 
 pub(super) async fn run(arguments: LogArguments, access: &Access, output: Output) -> Outcome {
@@ -41,11 +42,7 @@ pub(super) fn time_text(time: Timestamp, zone: &TimeZone) -> String {
 
 /// Formats the name of a database or table so that `--table` accepts it.
 fn name_text(name: &str) -> String {
-    if name.contains(['.', '`', ',', ' ']) {
-        format!("`{}`", name.replace('`', "``"))
-    } else {
-        name.to_owned()
-    }
+    if name.contains(['.', '`', ',', ' ']) { identifier(name) } else { name.to_owned() }
 }
 
 fn tables(entry: &LogEntry) -> Vec<String> {
