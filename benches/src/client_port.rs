@@ -4,7 +4,6 @@
 use crate::Arguments;
 use crate::load::{ANSWER_TIMEOUT, INSERT, LoadResults, TABLE, applied, connect, server};
 use crate::outage::heal;
-use crate::outage_tables::other_build;
 use crate::page::Page;
 use crate::samples::Samples;
 use crate::system::{COMES_UP, Kind, System};
@@ -29,6 +28,7 @@ const FILL: &str = "INSERT INTO app.notes (text) SELECT 'one' FROM information_s
 /// The numbers of switchovers and crashes are these multiples of `--runs`.
 const SWITCHOVERS: u32 = 20;
 const KILLS: u32 = 4;
+const DIRECT: &str = "direct";
 const CLIENT_PORT: &str = "client port";
 /// A read through the client port may take this much longer than a direct one.
 const READ_ALLOWANCE_US: f64 = 100.0;
@@ -46,12 +46,7 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     for run in 0..arguments.runs {
         let (cluster, leader) = start_filled(&system).await?;
         if run == 0 {
-            let mut previous = None;
-            if let Some(program) = &arguments.previous {
-                let system = other_build("previous release", program, &system.options)?;
-                previous = Some(start_filled(&system).await?);
-            }
-            routes(page, &cluster, leader, previous.as_ref()).await?;
+            routes(page, &cluster, leader).await?;
         }
         for _ in 0..SWITCHOVERS {
             switchovers.insert_during(&cluster, system.primary(&cluster).await?, hand_over).await?;
@@ -156,33 +151,17 @@ fn router(dir: &Path, base: &Installation, server: &str) -> Result<Option<Proxy>
     start("MySQL Router", &base.dir.join("bin/mysqlrouter"), &["-c"], &dir.join("router.conf"), &text, port)
 }
 
-/// An address that leads to the primary of a cluster.
-struct Route<'a> {
+/// An address that leads to the primary.
+struct Route {
     name: &'static str,
     address: String,
-    cluster: &'a LocalCluster,
-    leader: usize,
 }
 
-async fn routes(
-    page: &mut Page,
-    cluster: &LocalCluster,
-    leader: usize,
-    previous: Option<&(LocalCluster, usize)>,
-) -> Result<()> {
+async fn routes(page: &mut Page, cluster: &LocalCluster, leader: usize) -> Result<()> {
     let direct = server(cluster, leader)?;
     let peers = [haproxy(cluster.dir(), &direct)?, router(cluster.dir(), cluster.base(), &direct)?];
-    let route = |name, address| Route { name, address, cluster, leader };
-    let mut routes = vec![route("direct", direct), route(CLIENT_PORT, cluster.node(leader)?.clients())];
-    if let Some((cluster, leader)) = previous {
-        let address = cluster.node(*leader)?.clients();
-        routes.push(Route {
-            name: "previous release's port, on a second cluster",
-            address,
-            cluster,
-            leader: *leader,
-        });
-    }
+    let route = |name, address| Route { name, address };
+    let mut routes = vec![route(DIRECT, direct), route(CLIENT_PORT, cluster.node(leader)?.clients())];
     for peer in peers.iter().flatten() {
         let ready =
             wait_until(ANSWER_TIMEOUT, "it listens", async || connect(cluster, &peer.address).await.ok())
@@ -192,14 +171,15 @@ async fn routes(
     let mut served: Vec<_> = routes.iter().map(|_| LOADS.map(|_| LoadResults::default())).collect();
     for (column, (clients, statement)) in LOADS.into_iter().enumerate() {
         for _ in 0..ROUNDS {
-            for (Route { name, address, cluster, leader }, served) in routes.iter().zip(&mut served) {
+            for (Route { name, address }, served) in routes.iter().zip(&mut served) {
                 let round = served[column].round(cluster, address, clients, statement).await;
                 page.keep(name, round);
-                applied(cluster, *leader).await?;
+                applied(cluster, leader).await?;
             }
         }
     }
     let mut rows = Vec::new();
+    let mut share_rows = Vec::new();
     for (Route { name, .. }, [one, many @ ..]) in routes.iter().zip(&served) {
         let [direct, directs @ ..] = &served[0];
         let micros = one.usual_ms.median() * 1e3;
@@ -208,11 +188,17 @@ async fn routes(
             page.check_at_most("a read through the client port", micros, target, "µs");
         }
         let mut row = vec![(*name).to_owned(), format!("{micros:.0} µs")];
-        row.extend(many.iter().zip(directs).map(|(this, direct)| {
-            let share = this.rate.median() / direct.rate.median() * 100.0;
-            format!("{}, {share:.0} %", this.rate.counts())
-        }));
+        row.extend(many.iter().map(|this| this.rate.counts()));
         rows.push(row);
+        if *name != DIRECT {
+            let mut row = vec![(*name).to_owned()];
+            row.extend(
+                many.iter().zip(directs).map(|(this, direct)| {
+                    format!("{:.0} %", this.rate.median() / direct.rate.median() * 100.0)
+                }),
+            );
+            share_rows.push(row);
+        }
     }
     page.section(
         "Through the client port",
@@ -220,7 +206,9 @@ async fn routes(
          The others are statements per second of 16 clients. Reads saturate the cores, so a proxy\n\
          takes its CPU time from the server.",
     );
-    page.table(&["", "a read", "reads of one row", "reads over 1,000 rows", "inserts"], &rows);
+    let loads = ["reads of one row", "reads over 1,000 rows", "inserts"];
+    page.table(&[&["", "latency of a read"], &loads[..]].concat(), &rows);
+    page.table(&[&["share of the direct rate"], &loads[..]].concat(), &share_rows);
     Ok(())
 }
 

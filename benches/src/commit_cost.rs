@@ -30,24 +30,23 @@ pub(crate) async fn measure(page: &mut Page, options: &Options) -> Result<()> {
             }
         }
     }
-    let cell = |served: &LoadResults| {
-        format!(
-            "{}; {:.1}, {:.1} ms",
-            served.rate.counts(),
-            served.usual_ms.median(),
-            served.slow_ms.median()
-        )
-    };
-    let rows: Vec<Vec<String>> = running
-        .iter()
-        .map(|(name, .., served)| [name.clone()].into_iter().chain(served.iter().map(cell)).collect())
-        .collect();
+    let mut rows = Vec::new();
+    for (name, .., served) in &running {
+        for (clients, served) in CLIENTS.iter().zip(served) {
+            rows.push(vec![
+                name.clone(),
+                clients.to_string(),
+                served.rate.counts(),
+                format!("{:.1} ms", served.usual_ms.median()),
+                format!("{:.1} ms", served.slow_ms.median()),
+            ]);
+        }
+    }
     page.section(
         "Commit throughput and latency",
         "Clients commit single-row inserts continuously, in five alternating rounds of one second. All servers sync the binary log and redo log,\n\
-         but not the relay log. The replicas share the primary's cores and disk, so asynchronous replication is the fair baseline. Each cell has\n\
-         commits per second, then the median and 99th percentile of the commit latency.",
+         but not the relay log. The replicas share the primary's cores and disk, so asynchronous replication is the fair baseline.",
     );
-    page.table(&["", "1 client", "16 clients", "64 clients"], &rows);
+    page.table(&["", "clients", "commits/s", "median latency", "99th percentile"], &rows);
     Ok(())
 }

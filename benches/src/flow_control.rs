@@ -163,11 +163,11 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     page.section(
         "What flow control costs",
         &format!(
-            "Two clusters, one with flow control and one without, take turns in each case. Each of {} runs has new clusters. A cell gives the ratio of the\n\
-             medians, and then the rates per second with and without flow control.\n\n\
+            "Two clusters, one with flow control and one without, take turns in each case. Each of {} runs has new clusters. The ratio is that of the two\n\
+             medians.\n\n\
              - **Batch job:** {}\n\
-             - **Starved replica:** one replica serves {} readers, and is stopped for {} ms of every {}. `{WORKLOAD}`\n  \
-             runs directly against the primary for {} s.\n\
+             - **Starved replica:** one replica serves {} readers, and is stopped for {} ms of every {}.\n  \
+             `{WORKLOAD}` runs directly against the primary for {} s.\n\
              - **Light load:** the same with {} threads and no starved replica, in {LIGHT_ROUNDS_PER_RUN} rounds of {} s for each run.",
             arguments.saturation_runs,
             shared_row::method(),
@@ -179,38 +179,36 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
             LIGHT_TIME.as_secs(),
         ),
     );
-    let row = |title: &str, cell: &dyn Fn(&[Results; 2]) -> String| {
-        std::iter::once(title.to_owned()).chain(families.iter().map(cell)).collect::<Vec<_>>()
-    };
-    let rates = |title: &str, of: fn(&Results) -> &Samples| {
-        row(title, &|[on, off]| {
-            let on = of(on).median();
-            let off = of(off).median();
-            format!("{:.2} ({on:.1}, {off:.1})", on / off)
-        })
-    };
-    let times = |title: &str, of: fn(&Results) -> &Samples| {
-        row(title, &|[on, off]| {
-            format!("{}; without: {}", format_ms(of(on).median()), format_ms(of(off).median()))
-        })
-    };
-    let rows = [
-        rates("batch job through the port: shared row", |of| &of.through_port.shared_row),
-        rates("… the job", |of| &of.through_port.batch),
-        times("… backlog at the end", |of| &of.through_port.final_backlog_ms),
-        times("… largest backlog in the status", |of| &of.through_port.largest_backlog_ms),
-        rates("batch job, direct: shared row", |of| &of.direct.shared_row),
-        rates("… the job", |of| &of.direct.batch),
-        times("… backlog at the end", |of| &of.direct.final_backlog_ms),
-        rates("starved replica", |of| &of.starved),
-        rates("light load", |of| &of.light),
-    ];
     let servers = [format!("MySQL {}", options.base.version), format!("MariaDB {}", mariadb.base.version)];
-    page.table(&["", servers[0].as_str(), servers[1].as_str()], &rows);
     for (server, results) in servers.iter().zip(&families) {
+        page.table(&[server, "with flow control", "without", "ratio"], &rows(results));
         check_targets(page, server, results);
     }
     Ok(())
+}
+
+fn rows([on, off]: &[Results; 2]) -> [Vec<String>; 9] {
+    let rates = |title: &str, of: fn(&Results) -> &Samples| {
+        let on = of(on).median();
+        let off = of(off).median();
+        vec![title.to_owned(), format!("{on:.1}"), format!("{off:.1}"), format!("{:.2}", on / off)]
+    };
+    let times = |title: &str, of: fn(&Results) -> &Samples| {
+        vec![title.to_owned(), format_ms(of(on).median()), format_ms(of(off).median()), "–".to_owned()]
+    };
+    [
+        rates("batch job through the port: shared row, commits/s", |of| &of.through_port.shared_row),
+        rates("batch job through the port: statements/s", |of| &of.through_port.batch),
+        times("batch job through the port: backlog at the end", |of| &of.through_port.final_backlog_ms),
+        times("batch job through the port: largest backlog in the status", |of| {
+            &of.through_port.largest_backlog_ms
+        }),
+        rates("direct batch job: shared row, commits/s", |of| &of.direct.shared_row),
+        rates("direct batch job: statements/s", |of| &of.direct.batch),
+        times("direct batch job: backlog at the end", |of| &of.direct.final_backlog_ms),
+        rates("starved replica: transactions/s", |of| &of.starved),
+        rates("light load: transactions/s", |of| &of.light),
+    ]
 }
 
 fn check_targets(page: &mut Page, server: &str, [on, off]: &[Results; 2]) {

@@ -18,9 +18,9 @@ const LATENCY_ROUNDS: usize = 10;
 const LATENCY_CLIENTS: usize = 4;
 const FILL_TIMEOUT: Duration = Duration::from_secs(1_800);
 
-/// A table cell, and the value that is checked against its target.
+/// Table cells with the titles of their rows, and the value that is checked against its target.
 struct Figure {
-    cell: String,
+    cells: Vec<(String, String)>,
     value: f64,
     at_most: f64,
     unit: &'static str,
@@ -31,27 +31,28 @@ pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
         bail!("{obstacle}");
     }
     let mut rows = Vec::new();
-    for flavor in [Flavor::MySql, Flavor::MariaDb] {
+    for (column, flavor) in [(1, Flavor::MySql), (2, Flavor::MariaDb)] {
         let options = options_of(flavor, 3)?;
         let mut keep = |what: &str, measured: Result<Figure>| {
             let name = format!("{flavor}: {what}");
-            if let Some(Figure { cell, value, at_most, unit }) = page.keep(&name, measured) {
-                eprintln!("{name}: {cell}");
-                page.check_at_most(&name, value, at_most, unit);
-                rows.push(vec![name, cell]);
+            let Some(Figure { cells, value, at_most, unit }) = page.keep(&name, measured) else { return };
+            page.check_at_most(&name, value, at_most, unit);
+            for (title, cell) in cells {
+                eprintln!("{flavor}: {title}: {cell}");
+                set_cell(&mut rows, title, column, cell);
             }
         };
         if arguments.wants_part("moving", "sites") {
-            keep("site switchover, write pause", site_switchovers(&options).map(|it| pause(&it, 2)));
-            keep("commit latency with 60 ms and with 0 ms", commit_latency(&options));
+            keep("site switchover", site_switchovers(&options).map(|it| pause("site switchover", &it, 2)));
+            keep("commit latency", commit_latency(&options));
         }
         if arguments.wants_part("moving", "moving-in") {
-            keep("cutover, write pause", repeat(arguments, || cutover(&options)).map(|it| pause(&it, 2)));
-            keep("adoption, write pause", repeat(arguments, || adoption(&options)).map(|it| pause(&it, 5)));
+            keep("cutover", repeat(arguments, || cutover(&options)).map(|it| pause("cutover", &it, 2)));
+            keep("adoption", repeat(arguments, || adoption(&options)).map(|it| pause("adoption", &it, 5)));
         }
         if arguments.wants_part("moving", "import-memory") && flavor == Flavor::MySql {
             for mb in [arguments.backup_mb, 10 * arguments.backup_mb] {
-                keep(&format!("agent's peak memory, import of {mb} MB"), import_memory(&options, mb));
+                keep(&format!("import of {mb} MB"), import_memory(&options, mb));
             }
         }
     }
@@ -62,12 +63,22 @@ pub(crate) fn measure(page: &mut Page, arguments: &Arguments) -> Result<()> {
          gaps reach about 0.2 s. The adopted servers replicate by file position, and have default options. The commit latency is the median of\n\
          four clients' single-row inserts, in ten alternating rounds of one second on the same six nodes. One node imports for the memory figures.",
     );
-    page.table(&["", "measured"], &rows);
+    page.table(&["", "MySQL", "MariaDB"], &rows);
     Ok(())
 }
 
-fn pause(samples: &Samples, target_s: u32) -> Figure {
-    Figure { cell: samples.times(), value: samples.max(), at_most: f64::from(target_s) * 1e3, unit: "ms" }
+/// Fills a cell of the row with this title. A new row has dashes in its other cells.
+fn set_cell(rows: &mut Vec<Vec<String>>, title: String, column: usize, cell: String) {
+    let index = rows.iter().position(|row| row[0] == title).unwrap_or(rows.len());
+    if index == rows.len() {
+        rows.push(vec![title, "–".to_owned(), "–".to_owned()]);
+    }
+    rows[index][column] = cell;
+}
+
+fn pause(what: &str, samples: &Samples, target_s: u32) -> Figure {
+    let cells = vec![(format!("{what}, write pause"), samples.times())];
+    Figure { cells, value: samples.max(), at_most: f64::from(target_s) * 1e3, unit: "ms" }
 }
 
 fn repeat(arguments: &Arguments, once: impl Fn() -> Result<Duration>) -> Result<Samples> {
@@ -115,7 +126,11 @@ fn commit_latency(options: &Options) -> Result<Figure> {
             }
         }
         let (far, near) = (far.usual_ms.median(), near.usual_ms.median());
-        Ok(Figure { cell: format!("{far:.2} and {near:.2} ms"), value: far, at_most: 1.1 * near, unit: "ms" })
+        let cells = vec![
+            ("commit latency, 60 ms between the sites".to_owned(), format!("{far:.2} ms")),
+            ("commit latency, no delay between the sites".to_owned(), format!("{near:.2} ms")),
+        ];
+        Ok(Figure { cells, value: far, at_most: 1.1 * near, unit: "ms" })
     })
 }
 
@@ -153,6 +168,7 @@ fn import_memory(options: &Options, mb: u32) -> Result<Figure> {
         import.cluster.wait_until(FILL_TIMEOUT, "the node has its copy", has_copied).await?;
         let agent = import.cluster.node(0)?.agent().context("the agent is not running")?;
         let peak = memory_kib(&agent, "VmHWM:")? * 1024.0 / 1e6;
-        Ok(Figure { cell: format!("{peak:.0} MB"), value: peak, at_most: 100.0, unit: "MB" })
+        let cells = vec![(format!("agent's peak memory, import of {mb} MB"), format!("{peak:.0} MB"))];
+        Ok(Figure { cells, value: peak, at_most: 100.0, unit: "MB" })
     })
 }

@@ -4,6 +4,7 @@ use crate::Arguments;
 use crate::chart::Row;
 use crate::outage::{Fault, Outages, measure_alternately};
 use crate::page::Page;
+use crate::phases::Phases;
 use crate::samples::Samples;
 use crate::system::{Kind, System};
 use anyhow::{Context, Result};
@@ -12,7 +13,7 @@ use xenon_testkit::{Flavor, Installation, Options};
 /// The `--only` value that selects Group Replication.
 pub(crate) const PEER: &str = "group-replication";
 
-/// Writes the MySQL table and the comparison with the previous release, and returns the rows of the chart.
+/// Writes the MySQL tables, and returns the rows of the chart. The previous release's outages only serve as targets.
 pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<Vec<Row>> {
     let mut systems = vec![System::of(Kind::Agents, options)];
     if arguments.wants(PEER) {
@@ -27,8 +28,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         .as_ref()
         .map(|program| other_build("previous release", program, options))
         .transpose()?;
-    let (mut rows, mut chart_rows, mut phases, mut acknowledged) = (Vec::new(), Vec::new(), String::new(), 0);
-    let mut release_rows = Vec::new();
+    let (mut rows, mut chart_rows, mut phases, mut acknowledged) = (Vec::new(), Vec::new(), Vec::new(), 0);
     for fault in Fault::ALL.into_iter().filter(|fault| arguments.wants(fault.name())) {
         let mut compared = systems.clone();
         if fault.is_compared_with_previous() {
@@ -42,11 +42,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
             .map(|peer| peer.numbers.clone())
             .unwrap_or_default();
         let ours = &gaps[0];
-        let mut target_ms = fault.target_ms();
-        if let Some(previous) = previous {
-            target_ms = Some(previous.numbers.median());
-            release_rows.push(vec![fault.title().to_owned(), ours.cell(), previous.cell()]);
-        }
+        let target_ms = previous.map(|previous| previous.numbers.median()).or(fault.target_ms());
         if let Some(target_ms) = target_ms {
             let name = format!("MySQL at light load, {}", fault.title());
             page.check_at_most(&name, ours.numbers.median(), target_ms, "ms");
@@ -55,7 +51,7 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         row.extend(gaps.iter().map(Outages::cell));
         rows.push(row);
         if matches!(fault, Fault::Switchover | Fault::Killed) {
-            phases += &format!("\n- {}: {}", fault.title(), ours.phases.summary());
+            phases.push((fault.title(), ours.phases.clone()));
         }
         acknowledged += ours.acknowledged;
         if matches!(fault, Fault::Switchover | Fault::Killed | Fault::Hung | Fault::HostLost) {
@@ -79,19 +75,10 @@ pub(crate) async fn on_mysql(page: &mut Page, arguments: &Arguments, options: &O
         ),
     );
     page.table(&head(&systems), &rows);
-    page.paragraph(&format!(
-        "The steps of the promotion, in milliseconds on the new leader's clock:\n{phases}"
-    ));
-    if !release_rows.is_empty() {
-        page.section(
-            "Failover against the previous release",
-            &format!(
-                "`make bench ARGS=\"--only killed --only hung --only host-lost\"` alternates both agents with the same probe, here {} runs\n\
-                 each. A hang and a lost host begin at a random time.",
-                arguments.runs,
-            ),
-        );
-        page.table(&["what happens", "Xenon", "previous release"], &release_rows);
+    if !phases.is_empty() {
+        let (titles, phases): (Vec<_>, Vec<_>) = phases.into_iter().unzip();
+        page.paragraph("The steps of the promotion, in milliseconds on the new leader's clock:");
+        page.table(&[&["step"], &titles[..]].concat(), &Phases::rows(&phases));
     }
     Ok(chart_rows)
 }
@@ -131,7 +118,7 @@ pub(crate) async fn on_mariadb(page: &mut Page, arguments: &Arguments, options: 
     Ok(())
 }
 
-pub(crate) fn other_build(name: &str, program: &std::path::Path, options: &Options) -> Result<System> {
+fn other_build(name: &str, program: &std::path::Path, options: &Options) -> Result<System> {
     let mut other = System { name: name.to_owned(), ..System::of(Kind::Agents, options) };
     other.options.bins.xenon =
         std::fs::canonicalize(program).with_context(|| format!("the agent of {name}"))?;

@@ -21,39 +21,40 @@ const ROUNDS: usize = 3;
 const GROUPS: u64 = 1_000;
 
 pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Options) -> Result<()> {
-    let mut rows = Vec::new();
+    let mut idle_rows = Vec::new();
+    let mut load_rows = Vec::new();
     for nodes in [3, 5, 7, 9] {
         let system = System::of(Kind::Agents, &Options { nodes, has_client_ports: true, ..options.clone() });
-        let row = row(page, &system, arguments).await;
-        rows.extend(page.keep(&format!("{nodes} nodes"), row));
+        let rows = rows(page, &system, arguments).await;
+        if let Some([idle_row, load_row]) = page.keep(&format!("{nodes} nodes"), rows) {
+            idle_rows.push(idle_row);
+            load_rows.push(load_row);
+        }
     }
     page.section(
         "From three nodes to nine, and a fleet",
-        "The idle columns show an agent's share of a core and its memory over 20 s, with the client ports on.\n\
-         The other columns come from three rounds, with all servers on the same cores.",
+        "The first table shows an idle agent's share of a core and its memory over 20 s, with the client ports on.\n\
+         The second comes from three rounds, with all servers on the same cores.",
     );
-    let head = [
-        "nodes",
-        "idle leader",
-        "idle follower",
-        "a commit",
-        "commits a second, 16 clients",
-        "switchover",
-        "`kill -9`",
-    ];
-    page.table(&head, &rows);
+    let head =
+        ["nodes", "idle leader, CPU", "idle leader, memory", "idle follower, CPU", "idle follower, memory"];
+    page.table(&head, &idle_rows);
+    let head = ["nodes", "commit latency", "commits a second, 16 clients", "switchover", "`kill -9`"];
+    page.table(&head, &load_rows);
     let rarer = with_longer_intervals(page, options).await;
-    if let Some([leader, follower]) = page.keep("idle with rarer timers", rarer).as_deref() {
+    if let Some([leader_cpu, leader_memory, follower_cpu, follower_memory]) =
+        page.keep("idle with rarer timers", rarer).as_deref()
+    {
         page.paragraph(&format!(
-            "With `raft.heartbeat-timeout` and `mysql.ping-timeout` of 1000, as the Go tool has them, the leader of three takes {leader}\n\
-             and a follower {follower}. A lost host is then noticed after 3 s at the earliest."
+            "With `raft.heartbeat-timeout` and `mysql.ping-timeout` of 1000, as the Go tool has them, the leader of three takes {leader_cpu} of a core\n\
+             and {leader_memory}, and a follower {follower_cpu} and {follower_memory}. A lost host is then noticed after 3 s at the earliest."
         ));
     }
     let fleet = xenon_sim::fleet(GROUPS);
     let waits = Samples::new(fleet.failovers_ms.iter().map(|ms| *ms as f64).collect());
     page.paragraph(&format!(
         "Clusters share nothing. In the simulator {GROUPS} clusters of three send {} messages a second in all. When each loses its\n\
-         primary's host at the same moment, {} take writes again, after {}; {} lose a row or violate another invariant.",
+         primary's host at the same moment, {} of them accept writes again after {}, and {} lose a row or violate another invariant.",
         fleet.idle_messages_a_second,
         waits.values().len(),
         waits.times(),
@@ -62,11 +63,13 @@ pub(crate) async fn measure(page: &mut Page, arguments: &Arguments, options: &Op
     Ok(())
 }
 
-async fn row(page: &mut Page, system: &System, arguments: &Arguments) -> Result<Vec<String>> {
+/// Returns the rows of one cluster in both tables.
+async fn rows(page: &mut Page, system: &System, arguments: &Arguments) -> Result<[Vec<String>; 2]> {
     let cluster = system.start().await?;
     let leader = system.primary(&cluster).await?;
-    let mut row = vec![system.options.nodes.to_string()];
-    row.extend(idle(page, "default timers", &cluster, leader).await?);
+    let nodes = system.options.nodes.to_string();
+    let mut idle_row = vec![nodes.clone()];
+    idle_row.extend(idle(page, "default timers", &cluster, leader).await?);
     cluster.admin(leader).await?.run(TABLE, ANSWER_TIMEOUT).await?;
     let (mut one, mut many) = (LoadResults::default(), LoadResults::default());
     let (mut planned, mut killed) = (Outages::default(), Outages::default());
@@ -77,8 +80,7 @@ async fn row(page: &mut Page, system: &System, arguments: &Arguments) -> Result<
         once(Fault::Switchover, system, &cluster, arguments, &mut planned).await?;
         kill_and_heal(system, &cluster, arguments, &mut killed, ()).await?;
     }
-    row.extend([one.usual_ms.times(), many.rate.counts(), planned.cell(), killed.cell()]);
-    Ok(row)
+    Ok([idle_row, vec![nodes, one.usual_ms.times(), many.rate.counts(), planned.cell(), killed.cell()]])
 }
 
 async fn with_longer_intervals(page: &mut Page, options: &Options) -> Result<Vec<String>> {
@@ -92,7 +94,7 @@ async fn with_longer_intervals(page: &mut Page, options: &Options) -> Result<Vec
     idle(page, "rarer timers", &cluster, leader).await
 }
 
-/// Returns the table cells for the leader's agent and a follower's, each with one idle client.
+/// Returns the CPU and memory cells for the leader's agent and for a follower's, each with one idle client.
 async fn idle(page: &mut Page, timers: &str, cluster: &LocalCluster, leader: usize) -> Result<Vec<String>> {
     let nodes = cluster.nodes();
     let (mut agents, mut clients) = (Vec::new(), Vec::new());
@@ -113,7 +115,7 @@ async fn idle(page: &mut Page, timers: &str, cluster: &LocalCluster, leader: usi
             page.check_at_most(&name, percent, TARGET_CORE_PERCENT, "% of a core");
             page.check_at_most(&name, mb, TARGET_MB, "MB");
         }
-        cells.push(format!("{percent:.2} %, {mb:.1} MB"));
+        cells.extend([format!("{percent:.2} %"), format!("{mb:.1} MB")]);
     }
     Ok(cells)
 }

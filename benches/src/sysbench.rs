@@ -92,7 +92,17 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
          commit in a switchover. The wait is the longest time between two commits of one thread.",
     );
     page.table(
-        &["", "switchovers", "refused or aborted", "commits", "errors", "deadlocks", "pause", "wait"],
+        &[
+            "",
+            "switchovers",
+            "refused or aborted",
+            "commits",
+            "errors",
+            "error codes",
+            "deadlocks",
+            "pause",
+            "wait",
+        ],
         &rows,
     );
     Ok(())
@@ -198,17 +208,14 @@ impl Switchovers {
     }
 
     fn row(&self, name: &str) -> Vec<String> {
-        let codes: Vec<_> = self.errors.iter().map(|(code, count)| format!("{count} × {code}")).collect();
-        let errors = match self.errors.values().sum::<u64>() {
-            0 => "0".to_owned(),
-            sum => format!("{sum} ({})", codes.join(", ")),
-        };
+        let codes: Vec<_> = self.errors.keys().map(ToString::to_string).collect();
         vec![
             name.to_owned(),
             self.pauses_ms.values().len().to_string(),
             self.refused.to_string(),
             self.commits.to_string(),
-            errors,
+            self.errors.values().sum::<u64>().to_string(),
+            if codes.is_empty() { "–".to_owned() } else { codes.join(", ") },
             self.deadlocks.to_string(),
             self.pauses_ms.times(),
             self.waits_ms.times(),
