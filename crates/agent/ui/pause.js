@@ -24,7 +24,7 @@ export function pauseCluster(actions) {
         'p',
         { class: 'note warn' },
         h('strong', null, 'The consequence: '),
-        'nobody is elected meanwhile. If the primary fails, there is no failover, and nobody can write. It is meant for upgrades and repairs.',
+        'nobody is elected meanwhile. If the primary fails, there is no failover, and nobody can write. It is meant for work on the network or on all agents at once.',
       ),
     ],
     buttons: actions.confirm(

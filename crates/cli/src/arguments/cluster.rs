@@ -37,7 +37,7 @@ pub(crate) enum ClusterCommand {
     /// The older name of xenoncli switchover.
     #[command(hide = true)]
     Switchover(SwitchoverArguments),
-    /// Suspend elections and failovers until resumed, for upgrades.
+    /// Suspend elections and failovers until resumed, for work on the network or on all agents.
     #[command(after_help = "Examples:\n  \
         xenoncli cluster pause\n  \
         xenoncli cluster pause --for 2h\n\n\
