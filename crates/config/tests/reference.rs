@@ -6,7 +6,7 @@
 
 use serde_json::{Map, Value};
 use std::path::{Path, PathBuf};
-use xenon_config::{InitOptions, Secret, explain, parse, schema, template};
+use xenon_config::{Config, InitOptions, Secret, explain, parse, schema, template};
 
 const WRITE: &str = "XENON_UPDATE";
 
@@ -29,9 +29,12 @@ fn cell(text: &str) -> String {
     text.replace('|', "\\|")
 }
 
-fn default(key: &Value) -> String {
+fn default(name: &str, key: &Value, defaults: &Config) -> String {
     match &key["default"] {
-        Value::Null if key["format"] == "password" => "a secret".to_owned(),
+        // The schema omits a secret that is not empty.
+        Value::Null if name == "replication.passwd" => {
+            format!("`\"{}\"`", defaults.replication.passwd.expose())
+        }
         Value::Null => "–".to_owned(),
         Value::String(text) if text.is_empty() => "empty".to_owned(),
         other => format!("`{}`", cell(&other.to_string())),
@@ -70,7 +73,8 @@ and unquoted keys. The encoding is UTF-8, or UTF-16 with a byte order mark. No k
 | a key or a section that is given twice | takes the last one, and warns |
 | an invalid value, or one of the wrong type | does not start |
 
-The file holds passwords, so give it to the agent's user with mode 0600. Changes take effect when the agent restarts. `xenon --check FILE`
+The file holds passwords, so give it to the agent's user with mode 0600. Most changes take effect when the agent restarts.
+[The cluster secret, passwords, certificates and tokens](../install/security.md#change-secrets) can be reloaded instead. `xenon --check FILE`
 validates a file without changing anything. [Environment variables](../install/automation.md#one-configuration-for-all-nodes) can override every key.
 
 Each value has the type of its default, but a key in milliseconds also takes [a duration](xenoncli.md#times-and-durations) such as
@@ -80,8 +84,9 @@ and `webhook` name are relative to the directory of `xenon.json`.
 <!-- Written from crates/config: XENON_UPDATE=1 cargo test -p xenon-config reference:: -->
 "
     .to_owned();
+    let defaults = parse("{}", Path::new("xenon.json")).unwrap();
     // In the order of the documentation, which a schema does not keep.
-    let settings = explain(&parse("{}", Path::new("xenon.json")).unwrap());
+    let settings = explain(&defaults);
     let (mut last, mut replaced, mut accepted) = ("", String::new(), Vec::new());
     for setting in &settings {
         let (name, key) = setting.key.split_once('.').unwrap();
@@ -95,7 +100,11 @@ and `webhook` name are relative to the directory of `xenon.json`.
                     last = name;
                     text += &format!("\n## {name}\n\n| key | default | meaning |\n|---|---|---|\n");
                 }
-                text += &format!("| `{name}.{key}` | {} | {} |\n", default(value), meaning(value));
+                text += &format!(
+                    "| `{name}.{key}` | {} | {} |\n",
+                    default(&setting.key, value, &defaults.config),
+                    meaning(value)
+                );
             }
         }
     }
