@@ -50,7 +50,7 @@ cases! {
         ],
     },
     a_backup_lock_before_a_new_table: SharedCase {
-        setting: "The same, and a `CREATE` or `ALTER` on the primary meanwhile",
+        setting: "`LOCK INSTANCE FOR BACKUP` on a replica, and a `CREATE` or `ALTER` on the primary meanwhile",
         outcome: ENDED,
         options: &[],
         steps: &[

@@ -22,11 +22,8 @@ fn tables() -> Result<String> {
     let mut text = String::new();
     for (heading, cases) in TABLES {
         write!(text, "\n### {heading}\n\n| case | result |\n|---|---|\n")?;
-        let mut last = "";
         for case in *cases {
-            let outcome = if case.outcome == last { "As above." } else { case.outcome };
-            writeln!(text, "| {} | {outcome} |", case.setting)?;
-            last = case.outcome;
+            writeln!(text, "| {} | {} |", case.setting, case.outcome)?;
         }
     }
     Ok(text)
