@@ -66,8 +66,14 @@ pub(super) fn product_source() -> std::io::Result<String> {
 #[test]
 fn quoted_messages_exist_in_source() {
     let source = product_source().unwrap() + &NO_MESSAGES.join("\n");
-    for page in ["repair/troubleshooting", "repair/node", "repair/no-primary", "repair/rebuild"]
-        .map(|name| format!("docs/{name}.md"))
+    for page in [
+        "repair/troubleshooting",
+        "repair/node",
+        "repair/no-primary",
+        "repair/rebuild",
+        "reference/backup-tools",
+    ]
+    .map(|name| format!("docs/{name}.md"))
     {
         let text = std::fs::read_to_string(root().join(&page)).unwrap();
         let wrong = missing_quotes(&text, &source);
