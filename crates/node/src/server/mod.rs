@@ -1,8 +1,8 @@
 //! Manages the local server: its desired role, its observed state and the operations that reconcile them.
 //!
-//! [`Server`] consists of parts. `Local` has the state that most files share. Each other part is changed only through its
-//! own methods, which get `Local` or another part as an argument if they need it. The node calls a part directly where
-//! it needs no such argument. `impl Server` remains for the decisions that combine parts or work on `Local`.
+//! [`Server`] consists of parts. `Local` has the state that most files share. `FaultWatch` groups the fault detectors.
+//! The other parts keep their fields private, and get `Local` or another part as an argument if they need it. The node calls
+//! a part directly where it needs no such argument. `impl Server` has the decisions that combine parts or work on `Local`.
 //!
 //! Each file has one job:
 //!
