@@ -70,7 +70,6 @@ struct Arguments {
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     long_load: u64,
     /// The agent of the previous release, whose outages are the targets of `killed`, `hung` and `host-lost`.
-    /// `client-port` measures its port too.
     #[arg(long)]
     previous: Option<PathBuf>,
     /// The Markdown output file (default: docs/learn/benchmarks.md for a full run, otherwise target/bench.md).

@@ -154,7 +154,7 @@ impl Settings {
             let role = match wanted.role.as_deref().map(String::from_utf8_lossy) {
                 None => "NONE".into(),
                 Some(name) if server.greeting.behaviour().has_single_role => {
-                    format!("`{}`", name.replace('`', "``")).into()
+                    xenon_dialect::identifier(&name).into()
                 }
                 Some(quoted_list) => quoted_list,
             };
