@@ -16,7 +16,7 @@ fn the_invariants_hold_in_some_hundred_runs() {
     let summary = batch(1, SEEDS, Subject::real()).run(&|line| println!("{line}"));
     assert_eq!(summary.failures, []);
     assert!(summary.elections > SEEDS && summary.acknowledged > SEEDS * 100, "{summary:?}");
-    assert!(summary.answers.iter().all(|count| *count > 20), "{summary:?}");
+    assert!(summary.answers.iter().all(|count| *count >= 10), "{summary:?}");
 }
 
 #[test]

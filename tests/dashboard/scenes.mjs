@@ -534,6 +534,7 @@ function reports() {
       { name: 'leader-start-command', at_ms: 54.2, took_ms: 12.3 },
     ],
     outage_at_most_ms: 61.5,
+    client_transactions: { answered: 3, replayed: 12, given_up: 1, unknown: 0 },
     aftermath: ['10.0.0.2:8801 has come back as a replica after 2.1 s'],
     rescued: '',
     rescue_failed: '',

@@ -124,6 +124,7 @@ export async function standIn(scene) {
               todo,
               events,
               aftermath,
+              client_transactions,
               ...head
             }) => head,
           ),

@@ -177,7 +177,7 @@ fn every_key_can_be_given() {
         replication: {user: 'r', passwd: 'p', 'gtid-purged': 'x:1', ssl: false, host: '10.0.0.9'},
         'flow-control': {enabled: false, target: 2000},
         client: {listen: ':6446', 'read-listen': '0.0.0.0:6447', 'read-lag': 1000, wait: 5000, 'max-connections': 100,
-            'tls-cert': 'c.pem', 'tls-key': 'c.key', 'proxy-protocol': true, drain: 500, 'stop-delay': 1,
+            'tls-cert': 'c.pem', 'tls-key': 'c.key', 'proxy-protocol': true, continuity: 'all', drain: 500, 'stop-delay': 1,
             'read-without-primary': true, 'allow-node-accounts': true},
         backup: {backupdir: '/d', 'xtrabackup-bindir': '/x', 'backup-iops-limits': 1, 'backup-use-memory': '1M',
             to: 's3://b/p', 'key-file': 'k', 'archive-interval': 200, every: '6h', at: '03:00', keep: '1d',

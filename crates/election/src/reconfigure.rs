@@ -371,24 +371,28 @@ impl Election {
         had
     }
 
-    /// L4: returns whether W may fall. The server then recounts old acknowledgements (seen on 9.7.4), so either no
-    /// commit is waiting, or a majority of voters has everything that former voters had. Errant and harmless
-    /// transactions of other servers are excluded: they never waited here, and a voter may never get them.
+    /// L4: returns whether W may fall. The server then recounts old acknowledgements (seen on 9.7.4), so a majority of
+    /// voters must have everything that former voters had. If a former voter is unreachable, no commit may be waiting.
+    /// Other servers' transactions that never waited here are excluded, because a voter may never get them.
     fn may_lower_wait(&self, leader: &Leader) -> bool {
         let (Some(config), Some(server), Some(had)) =
             (self.config(), &self.local.server, &leader.non_voter_acks)
         else {
             return false;
         };
-        let wanted = had.data.subtract(&had.unreplicated.without_uuid(&server.server_uuid));
+        let at_rest = self.observations >= had.observation + 2 && server.waiting_commits == 0;
+        // A former voter can report another member's FLUSH without ever calling it harmless.
+        let never_here =
+            if at_rest { had.data.subtract(&server.received) } else { xenon_gtid::GtidSet::new() };
+        let wanted =
+            had.data.subtract(&had.unreplicated.union(&never_here).without_uuid(&server.server_uuid));
         let has = |id: &NodeId| {
             let position = leader.peers.get(id).and_then(|peer| peer.report.position.as_ref());
             position.is_some_and(|position| position.data.contains_set(&wanted))
         };
         // The leader counts as a holder, because the transactions came from its binlog.
         let holders = config.regular_voters().filter(|id| **id == self.id || has(id)).count();
-        let at_rest = self.observations >= had.observation + 2 && server.waiting_commits == 0;
-        at_rest || !had.silent && holders >= config.regular_majority()
+        holders >= config.regular_majority() && (!had.silent || at_rest)
     }
 
     /// C5: records durably that every majority, in this config or an older one, includes this leader. Other nodes'

@@ -42,7 +42,7 @@ application:
   initSqlConfigMap: ""
 
 # Additional sections and keys for xenon.json, such as `raft: {election-timeout: 2000}`. Anyone who can read pods can read them,
-# so pass secrets through extraEnv or extraVolumes.
+# so pass secrets through extraEnv or extraVolumes. `client: {continuity: transactions}` continues transactions after a crash.
 config: {}
 
 # A Secret with the keys cluster-secret, agent-password, replication-password and admin-password. Without it, the chart generates one.

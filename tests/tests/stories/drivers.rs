@@ -174,13 +174,17 @@ impl DriverTest {
     }
 
     async fn continue_transfers_after_a_crash(&mut self) -> Result<()> {
-        let port = self.story.cluster.node(1)?.clients();
+        // Only the port of the first login has the password of a driver that may refuse the key.
+        let port = self.story.cluster.node(0)?.clients();
         let begin = async |client: &mut Client| {
             client.run_at("connect", &port).await?;
             client.run("debit").await.map(drop)
         };
         self.failures.extend(on_each(&mut self.clients, "open transaction", begin).await);
+        let began = std::time::Instant::now();
         let crash = self.story.strike(Fault::Kill(self.primary, FaultTarget::Mysqld)).await?;
+        // A parameter that is sent in parts must not go to the dying server, or its session cannot move.
+        self.story.taken_over(began, HEALS).await?;
         let finish = async |client: &mut Client| {
             client.run("credit").await?;
             client.commits += 1;

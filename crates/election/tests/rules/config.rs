@@ -146,6 +146,18 @@ fn l4_does_not_wait_for_harmless_transactions_of_a_removed_voter() {
 }
 
 #[test]
+fn l4_does_not_wait_for_what_a_removed_voter_got_from_another_server() {
+    let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4"), "n1:1");
+    node.observe("n1:1,M:2");
+    remove(&mut node, &["n4"]);
+    node.observe("n1:1,M:2");
+    node.reply("n2", 1, "n1:1,M:2").reply("n3", 1, "n1:1,M:2").reply("n4", 1, "n1:1,M:2,n2:1");
+    assert_eq!(node.waits().0, 2);
+    node.observe("n1:1,M:2").observe("n1:1,M:2");
+    assert_eq!(node.waits().0, 1);
+}
+
+#[test]
 fn l4_keeps_w_while_removed_voter_acknowledges() {
     let mut node = Node::leader(2, config(1, 1, "n1 n2 n3 n4"), "");
     remove(&mut node, &["n4"]);

@@ -134,6 +134,7 @@ What
   took       84 ms
   cause      10.0.0.1:8801 cannot serve any more: mysqld has died
   no writes  for at most 176 ms: the old primary was last known to serve at 08:43:12.253
+  clients    transactions: 3 answered, 12 replayed, 1 given up, 0 with an unknown outcome
 
 What to do now
   1. nothing urgent: 2 transaction(s) that nobody had acknowledged are quarantined in
