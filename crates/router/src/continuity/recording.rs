@@ -145,9 +145,9 @@ impl Recording {
         self.has_savepoint
     }
 
-    /// Chooses how the transaction continues with the client's next statement. `None` stands for error 1213.
-    pub(crate) fn resumption(&self, next: &Statement, is_later_term: bool) -> Option<Resumption> {
-        if self.has_only_read && next.is_plain_commit {
+    /// Chooses how the transaction continues with the client's next statement. A result of `None` stands for error 1213.
+    pub(crate) fn resumption(&self, next: Option<&Statement>, is_later_term: bool) -> Option<Resumption> {
+        if self.has_only_read && next.is_some_and(|next| next.is_plain_commit) {
             Some(Resumption::Commit)
         } else {
             (self.steps.is_some() && is_later_term).then_some(Resumption::Replay)

@@ -215,7 +215,7 @@ impl Session {
                 }
             }
             // Both steps take time, so the checks above are made again afterwards.
-            if self.is_part_of_lost_transaction(command) {
+            if self.is_part_of_lost_transaction(command) || self.must_follow_replay(command) {
                 Box::pin(self.resume_transaction(command, &mut retry)).await?;
                 continue;
             }

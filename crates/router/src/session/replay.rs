@@ -2,7 +2,7 @@
 
 use super::context::{Interruption, Retry};
 use super::{End, Session};
-use crate::command::{CLOSE, Command, QUERY};
+use crate::command::{CLOSE, Command, LONG_DATA, QUERY};
 use crate::continuity::{Continuity, Digest, Fate, Recording, Resumption, Step, permits};
 use crate::errors;
 use crate::link::{HEADER, PAYLOAD_MAX};
@@ -115,7 +115,14 @@ impl Session {
     }
 
     fn resumption(&self, command: &Command, is_later_term: bool) -> Option<Resumption> {
-        self.recording.as_ref()?.resumption(command.runs()?, is_later_term)
+        self.recording.as_ref()?.resumption(command.runs(), is_later_term)
+    }
+
+    /// Returns whether the command sends a part of a parameter, which a later replay could use up.
+    pub(super) fn must_follow_replay(&self, command: &Command) -> bool {
+        command.code == LONG_DATA
+            && matches!(self.state.transaction, Transaction::Lost { .. })
+            && self.may_resume(command)
     }
 
     /// Continues a lost transaction on the current server, or ends its recording so that the client gets error 1213.

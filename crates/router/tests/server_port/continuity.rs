@@ -267,13 +267,21 @@ fn transaction_continues_with_text_and_prepared_statements(fixture: &mut Fixture
     client.run("COMMIT");
     wait_until(|| fixture.admin.run("SHOW GLOBAL STATUS LIKE 'Prepared_stmt_count'").ends_with(",1"));
 
+    // The replay must not use up a parameter that is sent in parts after the crash.
+    assert_eq!(client.execute(0, Some(Parameter::Text("a")), true).error, None);
+    fixture.fail_over();
+    client.send_long_data(0, "b");
+    assert_eq!(client.execute(0, Some(Parameter::LongData), true).error, None);
+    assert_eq!(client.run("SELECT v FROM t"), "rowab");
+    client.run("ROLLBACK");
+
     // The first write without autocommit, and a later one, are interrupted.
     assert_eq!(crash_during(&mut fixture, &mut client, Health::Deaf, UPDATE).error, None);
     client.run("COMMIT");
     client.run(UPDATE);
     assert_eq!(crash_during(&mut fixture, &mut client, Health::Deaf, UPDATE).error, None);
     client.run("COMMIT");
-    assert_eq!((fixture.stored().as_str(), counts(&fixture)), ("row+++", [0, 3, 0, 0]));
+    assert_eq!((fixture.stored().as_str(), counts(&fixture)), ("row+++", [0, 4, 0, 0]));
 }
 
 fn changed_reply_ends_the_replay(fixture: &mut Fixture<'_>) {

@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 use std::cell::Cell;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use xenon_api::{Request, TransactionCounts};
+use xenon_api::{RebuildOptions, Request, TransactionCounts};
 use xenon_testkit::{Direction, Fault, FaultTarget, Flavor, LocalCluster, Options, Reach, Signal};
 use xenon_tests::client_port::{code, connect, run, value};
 use xenon_tests::{
@@ -303,47 +303,55 @@ async fn nightly_commit_of_a_dead_primary_is_confirmed_unless_an_operator_gives_
 }
 
 #[test]
-fn nightly_suspended_port_gets_an_answer_only_from_a_whole_log() -> Result<()> {
-    for flavor in [Flavor::MySql, Flavor::MariaDb] {
-        create_on_hosts(with_slow_elections(with_ports(options_of(flavor, 3)?)), async |cluster| {
-            let (story, mut primary) = begin(cluster).await?;
-            let cluster = &story.cluster;
-            for is_rebuilt in [false, true] {
-                let conn = Held::open(cluster, primary).await?;
-                let cut = story.strike(Fault::Cut(primary, Direction::Incoming, Reach::Nodes)).await?;
-                let held = Held::commit(cluster, primary, conn).await?;
-                let suspension = story.strike(Fault::Stop(primary, FaultTarget::Agent)).await?;
-                cluster.mysqld(primary)?.signal(Signal::KILL)?;
-                let led = async || cluster.followed_by(1).await.filter(|next| *next != primary);
-                let next = cluster.wait_until(HEALS, "the others have a primary", led).await?.value;
-                cluster.heal(cut).await?;
-                let last = 3 - primary - next;
-                if is_rebuilt {
-                    story.begin_rebuild(last, None).await?;
-                    story.rebuilt(last, REBUILT).await?;
-                } else {
-                    // The leader then has no recent offset from before the commit.
-                    let mut admin = cluster.admin(next).await?;
-                    for _ in 0..130 {
-                        admin.run("INSERT INTO app.ledger (client) SELECT SLEEP(1)", HEALS).await?;
-                    }
-                    admin.run("FLUSH LOCAL BINARY LOGS", HEALS).await?;
+fn nightly_suspended_port_gets_an_answer_only_from_a_whole_log_on_mysql() -> Result<()> {
+    suspend_port(Flavor::MySql)
+}
+
+#[test]
+fn nightly_suspended_port_gets_an_answer_only_from_a_whole_log_on_mariadb() -> Result<()> {
+    suspend_port(Flavor::MariaDb)
+}
+
+fn suspend_port(flavor: Flavor) -> Result<()> {
+    create_on_hosts(with_slow_elections(with_ports(options_of(flavor, 3)?)), async |cluster| {
+        let (story, mut primary) = begin(cluster).await?;
+        let cluster = &story.cluster;
+        for is_rebuilt in [false, true] {
+            let conn = Held::open(cluster, primary).await?;
+            let cut = story.strike(Fault::Cut(primary, Direction::Incoming, Reach::Nodes)).await?;
+            let held = Held::commit(cluster, primary, conn).await?;
+            let suspension = story.strike(Fault::Stop(primary, FaultTarget::Agent)).await?;
+            cluster.mysqld(primary)?.signal(Signal::KILL)?;
+            let led = async || cluster.followed_by(1).await.filter(|next| *next != primary);
+            let next = cluster.wait_until(HEALS, "the others have a primary", led).await?.value;
+            cluster.heal(cut).await?;
+            let last = 3 - primary - next;
+            if is_rebuilt {
+                story
+                    .request_rebuild(last, RebuildOptions { force: true, ..RebuildOptions::default() })
+                    .await?;
+                story.rebuilt(last, REBUILT).await?;
+            } else {
+                // The commit ends up in an earlier file, behind a minute of writes.
+                let mut admin = cluster.admin(next).await?;
+                for _ in 0..60 {
+                    admin.run("INSERT INTO app.ledger (client) SELECT SLEEP(1)", HEALS).await?;
                 }
-                // A second change of the primary precedes the question.
-                story.hand_over(next, last).await?;
-                let leads = async || cluster.followed_by(1).await.filter(|leader| *leader == last);
-                cluster.wait_until(HEALS, "the last node leads", leads).await?;
-                cluster.heal(suspension).await?;
-                if is_rebuilt {
-                    held.is_closed().await?;
-                } else {
-                    primary = held.succeeds(cluster, 1).await?;
-                }
+                admin.run("FLUSH LOCAL BINARY LOGS", HEALS).await?;
             }
-            story.cluster.end()
-        })?;
-    }
-    Ok(())
+            // A second change of the primary precedes the question.
+            story.hand_over(next, last).await?;
+            let leads = async || cluster.followed_by(1).await.filter(|leader| *leader == last);
+            cluster.wait_until(HEALS, "the last node leads", leads).await?;
+            cluster.heal(suspension).await?;
+            if is_rebuilt {
+                held.is_closed().await?;
+            } else {
+                primary = held.succeeds(cluster, 1).await?;
+            }
+        }
+        story.cluster.end()
+    })
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -20,7 +20,7 @@ fn run(budget: &Arc<Budget>, statements: &[&str]) -> Recording {
 }
 
 fn resumption(recording: &Recording, next: &str, is_later_term: bool) -> Option<Resumption> {
-    recording.resumption(&Statement::parse(next.as_bytes(), Syntax::default()), is_later_term)
+    recording.resumption(Some(&Statement::parse(next.as_bytes(), Syntax::default())), is_later_term)
 }
 
 #[test]
