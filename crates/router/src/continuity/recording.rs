@@ -164,7 +164,8 @@ impl Drop for Recording {
 /// A locking read may guard work outside the database, and its locks are free between the crash and the replay.
 fn is_recordable(command: &Command) -> bool {
     let is_plain = |it: &Statement| {
-        matches!(it.kind, Kind::Begin | Kind::Read | Kind::Write) && it.is_repeatable() && !it.locks_rows
+        let commits_nothing = matches!(it.kind, Kind::Begin | Kind::Read | Kind::Write) || it.only_reads();
+        commits_nothing && it.is_repeatable() && !it.locks_rows
     };
     command.runs().is_some_and(is_plain) && !command.uses_cursor()
 }

@@ -17,6 +17,16 @@ pub(crate) enum Fate {
 }
 
 impl Fate {
+    /// Returns the name that the metric has too.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Fate::Answered => "answered",
+            Fate::Replayed => "replayed",
+            Fate::GivenUp => "given-up",
+            Fate::Unknown => "unknown",
+        }
+    }
+
     fn add_to(self, counts: &mut TransactionCounts) {
         *match self {
             Fate::Answered => &mut counts.answered,

@@ -41,13 +41,15 @@ pub(super) struct Context {
 /// The progress of one command's or login's wait for a server.
 pub(super) struct Retry {
     pub(super) since: Instant,
-    until: Instant,
-    attempts: u32,
+    pub(super) until: Instant,
+    pub(super) attempts: u32,
     /// A primary has refused the command before.
     pub(super) was_refused: bool,
     pub(super) interruption: Interruption,
     /// The command has been sent again after an interruption.
     pub(super) was_repeated: bool,
+    /// Why the command's transaction has not continued, if it has not.
+    pub(super) obstacle: &'static str,
 }
 
 /// Whether a command has reached a server that was lost before it answered.
@@ -69,6 +71,7 @@ impl Retry {
             was_refused: false,
             interruption: Interruption::None,
             was_repeated: false,
+            obstacle: super::replay::NOT_RECORDED,
         }
     }
 

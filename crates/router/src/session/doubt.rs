@@ -5,7 +5,6 @@ use super::context::Retry;
 use super::{End, Session};
 use crate::command::Command;
 use crate::continuity::Fate;
-use crate::errors;
 use crate::routes::Target;
 use crate::state::Transaction;
 use std::sync::Arc;
@@ -17,7 +16,7 @@ impl Session {
     /// as if the server had been lost before the commit.
     pub(super) async fn resolve_doubt(
         &mut self,
-        command: &mut Command,
+        command: &Command,
         doubt: Doubt,
         retry: &mut Retry,
     ) -> Result<bool, End> {
@@ -34,6 +33,7 @@ impl Session {
         };
         // The other connections of a lock holder's host must close without delay.
         let left = if self.state.may_hold_lock() { Err(End::ServerLeft) } else { self.on_disconnect().await };
+        self.owes_rollback_error = false;
         self.context.set_busy(false);
         let outcome = match left {
             Ok(()) | Err(End::Pinned(_)) => {
@@ -44,7 +44,7 @@ impl Session {
         self.lost_term = old.term;
         match (outcome, left) {
             (CommitOutcome::Committed, left) => {
-                self.count(Fate::Answered);
+                self.count(Fate::Answered, "");
                 self.state.transaction = Transaction::None;
                 self.end_recording();
                 self.writes.forget_transaction();
@@ -61,13 +61,12 @@ impl Session {
             }
             // A single write may have changed a table without rollback.
             (CommitOutcome::NotCommitted, Err(end)) if doubt.kept.is_none() => {
-                self.count(Fate::GivenUp);
-                self.reject(command, &errors::rolled_back()).await?;
+                self.owes_rollback_error = true;
                 Err(end)
             }
             (_, left) => {
                 self.server = None;
-                self.count(Fate::Unknown);
+                self.count(Fate::Unknown, "no later leader has decided its commit");
                 self.context.shared.counts.lost();
                 Err(left.err().unwrap_or(End::ServerLeft))
             }

@@ -1,10 +1,16 @@
 //! Ends a session: counts it if it could not move, and closes the sessions that depend on its locks.
 
 use super::Session;
+use super::replay::CANNOT_MOVE;
+use crate::command::{CLOSE, Command};
+use crate::continuity::Fate;
 use crate::errors;
+use crate::link::PAYLOAD_MAX;
 use crate::reason::PinReason;
 use crate::routes::Port;
 use crate::server::Failure;
+use crate::sql::Kind;
+use tokio::time::timeout;
 
 /// Why a session has ended.
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +69,44 @@ impl Session {
         matches!(self.still_serves(&server).await, Ok(true))
     }
 
+    /// Gives error 1213 to the last command of a session that cannot move. A closed connection would leave the client in
+    /// doubt about its COMMIT.
+    pub(super) async fn report_rollback(&mut self, end: &End, command: &mut Command) {
+        let is_owed = std::mem::take(&mut self.owes_rollback_error) && matches!(end, End::Pinned(_));
+        if is_owed && command.kind().is_some_and(|kind| kind != Kind::Rollback) {
+            self.count(Fate::GivenUp, CANNOT_MOVE);
+            // The connection is closed next in any case.
+            let _ = self.reject(command, &errors::rolled_back()).await;
+        }
+    }
+
+    /// Waits for the next command of an idle session that has ended, so that it can get that error.
+    async fn await_last_command(&mut self) -> Option<Command> {
+        self.replace_server(None);
+        self.context.set_busy(false);
+        self.context.registration.set_stalled(false);
+        self.context.registration.set_pin(None);
+        // The server's last error would be taken for the reply.
+        self.client.discard_output();
+        let (client, state) = (&mut self.client, &mut self.state);
+        let limit = state.wait_timeout();
+        let command = async {
+            loop {
+                let head = client.next().await.ok()?;
+                let mut command = Command::new(head, client.take(PAYLOAD_MAX).await.ok()?);
+                if command.code != CLOSE {
+                    state.analyze(&mut command);
+                    return Some(command);
+                }
+            }
+        };
+        tokio::select! {
+            command = timeout(limit, command) => command.ok()?,
+            () = self.context.registration.signals.killed.notified() => None,
+            _ = self.context.stopping.wait_for(|is_stopping| *is_stopping) => None,
+        }
+    }
+
     pub(super) async fn close(mut self: Box<Self>, end: &End) {
         // The server may complete a statement whose client has left.
         if self.unlogged_writes.is_running {
@@ -88,6 +132,13 @@ impl Session {
         self.withdraw_locks();
         if let Some(server) = self.server.take() {
             server.quit().await;
+        }
+        self.end_recording();
+        if self.owes_rollback_error
+            && matches!(end, End::Pinned(_))
+            && let Some(mut command) = self.await_last_command().await
+        {
+            self.report_rollback(end, &mut command).await;
         }
         self.client.close().await;
     }

@@ -80,6 +80,8 @@ struct Session {
     digest: Option<Box<Digest>>,
     /// The term of the server on which the session has last lost its work.
     lost_term: u64,
+    /// The session ends, and its client has yet to learn that its transaction was rolled back.
+    owes_rollback_error: bool,
 }
 
 /// Serves a client until its session ends.
@@ -137,7 +139,13 @@ impl Session {
                 let text = "the client port is for clients: a replica connects to the server itself";
                 self.reject(&mut command, &errors::error(1235, *b"42000", text)).await
             }
-            _ => self.execute(&mut command).await,
+            _ => {
+                let result = self.execute(&mut command).await;
+                if let Err(end) = &result {
+                    Box::pin(self.report_rollback(end, &mut command)).await;
+                }
+                result
+            }
         }
     }
 
@@ -263,7 +271,12 @@ impl Session {
     /// Fails a command for which no server has become available.
     async fn give_up(&mut self, command: &mut Command, retry: &Retry) -> Result<(), End> {
         if self.is_part_of_lost_transaction(command) {
-            return self.report_lost_transaction(command, retry).await;
+            return self
+                .report_lost_transaction(
+                    command,
+                    &Retry { obstacle: "no primary has opened in time", ..*retry },
+                )
+                .await;
         }
         if retry.interruption == Interruption::Unchecked {
             return Err(self.on_lost_statement(command));
@@ -294,7 +307,7 @@ impl Session {
             return Err(self.on_lost_statement(command));
         }
         if self.state.transaction == (Transaction::Lost { reported: false }) {
-            self.count(Fate::GivenUp);
+            self.count(Fate::GivenUp, retry.obstacle);
         }
         self.reject(command, &errors::rolled_back()).await?;
         self.state.transaction = match (self.state.transaction, command.kind()) {

@@ -178,11 +178,11 @@ impl Session {
     /// Continues without the server if the session's state is known.
     fn drop_server(&mut self) -> Result<(), End> {
         self.server = None;
-        if let Some(reason) = self.pin() {
+        let obstacle = self.pin().or((!self.state.survives_server()).then_some(PinReason::LostServer));
+        if let Some(reason) = obstacle {
+            self.lost_term = self.term;
+            self.owes_rollback_error = self.has_continuity() && self.state.rolls_back_with_server();
             return Err(End::Pinned(reason));
-        }
-        if !self.state.survives_server() {
-            return Err(End::Pinned(PinReason::LostServer));
         }
         self.replace_server(None);
         match (self.state.transaction, &self.recording) {
@@ -411,15 +411,20 @@ impl Session {
         let was_rolled_back = self.state.transaction == Transaction::Open
             && matches!(command.kind(), Some(Kind::Read | Kind::Write));
         let began_only = !self.state.may_be_in_transaction() && command.kind() == Some(Kind::Begin);
+        let commits_nothing = self.has_continuity()
+            && self.state.transaction == Transaction::None
+            && command.runs().is_some_and(|it| it.is_plain_commit);
         let may_continue = self.prepare_repetition(command, retry)
             || was_rolled_back
-            || (began_only || command.is_harmless()) && !retry.is_over();
+            || (began_only || commits_nothing || command.is_harmless()) && !retry.is_over();
         self.continue_if(may_continue && !command.is_partial(), command).await
     }
 
     /// Leaves a broken connection, and ends the session unless it can continue without it.
     pub(super) async fn continue_if(&mut self, may_continue: bool, command: &Command) -> Result<(), End> {
         let result = if may_continue { self.on_disconnect().await } else { Err(End::ServerLeft) };
+        // The COMMIT of reads has no tag, and a view may have written.
+        self.owes_rollback_error &= command.kind() != Some(Kind::Commit);
         if result.is_err() {
             self.lost_term = self.term;
             self.on_lost_statement(command);
@@ -439,7 +444,7 @@ impl Session {
             Kind::Compound | Kind::Other => !it.only_reads(),
         });
         if may_have_committed {
-            self.count(Fate::Unknown);
+            self.count(Fate::Unknown, "its statement may have committed without a tag");
         }
         End::ServerLeft
     }

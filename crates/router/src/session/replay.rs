@@ -16,6 +16,15 @@ use std::sync::Arc;
 use tokio::time::timeout;
 use xenon_api::ReplayHazards;
 
+/// The reasons for which a transaction is given up, for the log.
+pub(super) const NOT_RECORDED: &str =
+    "it has a statement that cannot be replayed, is too large, or was replayed before";
+pub(super) const CANNOT_MOVE: &str = "its session cannot move";
+const SAME_TERM: &str = "no primary of a later term has opened";
+const NO_HAZARDS: &str = "the new primary's agent has not listed its tables and views";
+const HAZARD: &str = "it names a view that calls a routine, or writes while a table is outside InnoDB";
+const OTHER_REPLY: &str = "its replay has given another reply, or needs a value that was lost";
+
 impl Session {
     pub(super) fn has_continuity(&self) -> bool {
         self.context.shared.options.continuity != Continuity::Off
@@ -84,7 +93,7 @@ impl Session {
     pub(super) fn prepare_repetition(&mut self, command: &Command, retry: &mut Retry) -> bool {
         let Some(statement) = command.runs().filter(|_| self.has_continuity()) else { return false };
         let is_repeatable = statement.is_repeatable() && retry.interruption == Interruption::None;
-        let is_row_statement = matches!(statement.kind, Kind::Read | Kind::Write);
+        let is_row_statement = matches!(statement.kind, Kind::Read | Kind::Write) || statement.only_reads();
         let has_autocommit = self.state.commits_each_statement();
         let may_repeat = match (self.state.transaction, &mut self.recording) {
             (Transaction::None, _) if statement.only_reads() => is_repeatable && !self.state.has_open_work(),
@@ -131,31 +140,40 @@ impl Session {
         command: &Command,
         retry: &mut Retry,
     ) -> Result<(), End> {
-        let mut resumption = self.resumption(command, self.term > self.lost_term);
-        if resumption.is_some() {
-            let hazards = self.hazards().await;
-            let was_sent = retry.interruption == Interruption::Unchecked;
-            let is_safe =
-                |it: &ReplayHazards| self.steps_avoid(it) && (!was_sent || self.avoids(it, command));
-            resumption = resumption.filter(|_| hazards.as_deref().is_some_and(is_safe));
-        }
-        let has_resumed = match resumption {
-            Some(Resumption::Replay) => self.replay().await?,
-            Some(Resumption::Commit) => {
-                self.state.transaction = Transaction::None;
-                true
+        match self.try_resumption(command, retry).await? {
+            Ok(()) => {
+                self.count(Fate::Replayed, "");
+                retry.on_checked();
+                retry.renew(&self.context);
+                self.close_retained();
             }
-            None => false,
-        };
-        if has_resumed {
-            self.count(Fate::Replayed);
-            retry.on_checked();
-            retry.renew(&self.context);
-            self.close_retained();
-        } else {
-            self.end_recording();
+            Err(obstacle) => {
+                retry.obstacle = obstacle;
+                self.end_recording();
+            }
         }
         Ok(())
+    }
+
+    async fn try_resumption(
+        &mut self,
+        command: &Command,
+        retry: &Retry,
+    ) -> Result<Result<(), &'static str>, End> {
+        let Some(resumption) = self.resumption(command, self.term > self.lost_term) else {
+            return Ok(Err(SAME_TERM));
+        };
+        let Some(hazards) = self.hazards().await else { return Ok(Err(NO_HAZARDS)) };
+        let was_sent = retry.interruption == Interruption::Unchecked;
+        if !self.steps_avoid(&hazards) || was_sent && !self.avoids(&hazards, command) {
+            return Ok(Err(HAZARD));
+        }
+        match resumption {
+            Resumption::Replay if !self.replay().await? => return Ok(Err(OTHER_REPLY)),
+            Resumption::Replay => {}
+            Resumption::Commit => self.state.transaction = Transaction::None,
+        }
+        Ok(Ok(()))
     }
 
     /// Decides whether a statement outside a transaction is sent again. Returns the client's error if it is not.
@@ -169,10 +187,10 @@ impl Session {
         }
         let is_write = command.kind() == Some(Kind::Write);
         if is_write && (retry.was_repeated || self.term <= self.lost_term) {
-            self.count(Fate::GivenUp);
+            self.count(Fate::GivenUp, if retry.was_repeated { NOT_RECORDED } else { SAME_TERM });
             return Ok(Some(errors::rolled_back()));
         }
-        self.count(Fate::Replayed);
+        self.count(Fate::Replayed, "");
         retry.on_checked();
         Ok(None)
     }
@@ -264,12 +282,13 @@ impl Session {
         Ok(!summary.failed && digest.finish() == Some(step.digest))
     }
 
-    pub(super) fn count(&self, fate: Fate) {
+    pub(super) fn count(&self, fate: Fate, reason: &'static str) {
         self.context.shared.continuity.tally.count(fate, self.lost_term);
         if self.has_continuity() {
             let user = String::from_utf8_lossy(&self.handshake.user);
             let client = self.context.origin.client;
-            tracing::info!(?user, %client, outcome = ?fate, "the server of a client's transaction was lost");
+            let reason = Some(reason).filter(|reason| !reason.is_empty());
+            tracing::info!(?user, %client, outcome = fate.name(), reason, "the server of a client's transaction was lost");
         }
     }
 }

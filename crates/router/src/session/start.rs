@@ -100,6 +100,7 @@ impl Session {
             recording: None,
             digest: None,
             lost_term: 0,
+            owes_rollback_error: false,
         });
         let result = session.authenticate(server, retry).await;
         match session.answer_login(result).await {

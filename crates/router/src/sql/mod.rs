@@ -152,7 +152,7 @@ pub(crate) struct Statement {
     /// The text writes a file, draws from a sequence or fixes a snapshot. A second execution would not be the same.
     pub(crate) depends_on_first_run: bool,
     pub(crate) only_shows: bool,
-    /// The text is `COMMIT` or `COMMIT WORK`, and means the same behind another statement.
+    /// The text commits without chaining or releasing, and means the same behind another statement.
     pub(crate) is_plain_commit: bool,
     pub(crate) sets_savepoint: bool,
     /// The text has `RETURNING`.
@@ -281,7 +281,7 @@ impl Statement {
         // MySQL reports the variables of a SET_VAR hint, although it restores them afterwards.
         self.explains_change |= rest.rest.trim_ascii_start().starts_with(b"/*+");
         self.changes_data |= changes_data(first, rest);
-        self.only_shows = keyword == b"show";
+        self.only_shows = matches!(keyword, b"show" | b"describe" | b"desc");
         self.sets_savepoint |= keyword == b"savepoint";
         match keyword {
             b"select" if rest.accept(&["get_lock"]) => {
@@ -299,9 +299,8 @@ impl Statement {
                 return Kind::Begin;
             }
             b"begin" if rest.peek() == Token::End || rest.accept(&["work"]) => return Kind::Begin,
-            b"commit" if !rest.has(&["chain"]) => {
-                rest.accept(&["work"]);
-                self.is_plain_commit = rest.peek() == Token::End;
+            b"commit" if is_plain_commit(rest) || !rest.has(&["chain"]) => {
+                self.is_plain_commit = is_plain_commit(rest);
                 return Kind::Commit;
             }
             b"rollback" if rest.has(&["to"]) => return Kind::Read,
@@ -408,6 +407,17 @@ impl Statement {
             self.kills.push(Kill { id, at: text_len - rest.rest.len() - len, len, query_only });
         }
     }
+}
+
+/// Matches the end of `COMMIT [WORK] [AND NO CHAIN] [NO RELEASE]`.
+fn is_plain_commit(mut rest: Lexer<'_>) -> bool {
+    for words in [&["work"][..], &["and", "no", "chain"], &["no", "release"]] {
+        let mut after = rest;
+        if words.iter().all(|word| after.accept(&[word])) {
+            rest = after;
+        }
+    }
+    rest.peek() == Token::End
 }
 
 fn changes_data(first: Token<'_>, rest: Lexer<'_>) -> bool {

@@ -165,6 +165,13 @@ impl State {
         self.autocommit
     }
 
+    /// Returns whether the loss of the server ends a transaction, and no lock that the client must miss at once.
+    pub(crate) fn rolls_back_with_server(&self) -> bool {
+        matches!(self.transaction, Transaction::Open | Transaction::OpenOrRolledBack)
+            && !self.in_xa
+            && !self.may_hold_lock()
+    }
+
     pub(crate) fn has_next_transaction(&self) -> bool {
         self.next_transaction != NextTransaction::Unset
     }

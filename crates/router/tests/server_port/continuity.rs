@@ -193,6 +193,22 @@ fn session_that_cannot_move_gets_its_answer(fixture: &mut Fixture<'_>) {
         assert_eq!((reply.error, fixture.stored().as_str()), (error, stored));
         client.wait_until_closed();
     }
+    for is_idle in [true, false] {
+        let mut client = begin(&fixture, &["SET @a = 1", "BEGIN", INSERT]);
+        let closed = fixture.router.counts().closed;
+        let reply = if is_idle {
+            fixture.fail_over();
+            wait_until(|| fixture.router.counts().closed != closed);
+            assert!(fixture.drain(crate::fixture::TIMEOUT), "a drain waits for the ended session");
+            fixture.set_draining(false);
+            client.query("COMMIT")
+        } else {
+            crash_during(&mut fixture, &mut client, Health::Deaf, INSERT)
+        };
+        assert_eq!((reply.error, fixture.stored().as_str()), (Some(1213), "once"));
+        client.wait_until_closed();
+    }
+    assert_eq!(counts(&fixture), [1, 0, 3, 0]);
 }
 
 fn tagged_commit_leaves_no_trace(fixture: &mut Fixture<'_>) {
@@ -220,7 +236,9 @@ fn interrupted_read_is_sent_again(fixture: &mut Fixture<'_>) {
             [b"\x03row"]
         );
         client.run("COMMIT");
-        assert_eq!(crash_during(&mut fixture, &mut client, Health::Deaf, "SHOW TABLES").error, None);
+        for sql in ["COMMIT", "SHOW TABLES"] {
+            assert_eq!(crash_during(&mut fixture, &mut client, Health::Deaf, sql).error, None, "{sql}");
+        }
     }
     // The transaction has only read, so it commits although its replay would differ.
     let mut client = begin(&fixture, &["BEGIN", "SELECT UUID() FROM t"]);

@@ -29,6 +29,8 @@ fn plain_statements_are_replayed_once_and_in_a_later_term() {
         "START TRANSACTION READ WRITE",
         "SELECT SUM(a), 'FOR UPDATE' FROM t",
         "SAVEPOINT s",
+        "SHOW WARNINGS",
+        "DESCRIBE t",
         "WITH c AS (SELECT 1) DELETE FROM t",
         "ROLLBACK TO s",
         "INSERT INTO t (a) VALUES (NOW()) ON DUPLICATE KEY UPDATE a = VALUES(a)",
@@ -81,7 +83,10 @@ fn reads_of_any_size_commit_without_a_replay() {
     }
     assert_eq!(resumption(&recording, "DO 1", true), None);
     assert_eq!(resumption(&recording, "COMMIT", false), Some(Resumption::Commit));
-    assert_eq!(resumption(&recording, "COMMIT RELEASE", false), None);
+    assert_eq!(resumption(&recording, "COMMIT AND NO CHAIN NO RELEASE", false), Some(Resumption::Commit));
+    for commit in ["COMMIT RELEASE", "COMMIT AND CHAIN", "COMMIT AND NO CHAIN RELEASE"] {
+        assert_eq!(resumption(&recording, commit, false), None, "{commit}");
+    }
 }
 
 #[test]
