@@ -8,6 +8,7 @@ use crate::sysbench::load::{self, Ledger, Load, Workload};
 use crate::system::{COMES_UP, on_mariadb};
 use anyhow::{Context, Result, bail};
 use mysql_async::prelude::Queryable;
+use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
@@ -36,11 +37,14 @@ const AUTOCOMMIT: Workload = Workload { name: "oltp_update_non_index", ..READ_WR
 /// An even number, so that each port goes first equally often.
 const ROUNDS: usize = 16;
 const ROUND: Duration = Duration::from_secs(1);
+const LOAD_BEFORE_CRASH: Duration = Duration::from_secs(1);
+/// An agent waits longer before each restart of a server that keeps crashing.
+const CRASHES_PER_CLUSTER: u32 = 7;
 const CONNECTIONS: usize = 300;
 /// Together, the connections then send more than twice of what a port records.
 const STATEMENT_BYTES: usize = 512 << 10;
 const ER_LOCK_DEADLOCK: usize = 1213;
-/// This node leads only for a moment at most, so that its host is never lost.
+/// This node has priority 0, and is never crashed.
 const SURVIVOR: usize = 2;
 
 pub(crate) async fn measure(
@@ -61,7 +65,8 @@ pub(crate) async fn measure(
                 "`{READ_WRITE}` runs through the client ports, with\n\
                  `client.continuity` at `transactions`. With rows of their own, the clients have one table each. Every transaction also\n\
                  increments and reads a counter of its client, so that a lost or repeated one shows. The errors with shared rows include the\n\
-                 servers' own deadlocks. The wait is the longest time between two commits of one client."
+                 servers' own deadlocks. The wait is the longest time between two commits of one client. The load pauses\n\
+                 while the old primary returns, and runs for a second before each crash."
             ),
         );
         for (name, options) in &families {
@@ -107,8 +112,6 @@ struct Crashes {
 }
 
 async fn crash_table(page: &mut Page, family: &str, options: &Options, crashes: u32) -> Result<()> {
-    let (cluster, primary) = start(options, [1, 1, 0], ["transactions"; 3]).await?;
-    cluster.admin(primary).await?.run(load::LEDGER_TABLE, ANSWER_TIMEOUT).await?;
     let mut rows = Vec::new();
     for (case, ledger, target) in [
         ("`kill -9`, rows of their own", Ledger::OwnRows, FaultTarget::Mysqld),
@@ -116,7 +119,7 @@ async fn crash_table(page: &mut Page, family: &str, options: &Options, crashes: 
         ("host lost, rows of their own", Ledger::OwnRows, FaultTarget::Both),
     ] {
         let name = format!("{family}, {case}");
-        let Some(seen) = page.keep(&name, crash(&cluster, ledger, target, crashes).await) else { continue };
+        let Some(seen) = page.keep(&name, crash(options, ledger, target, crashes).await) else { continue };
         let deadlocks = seen.errors.get(&ER_LOCK_DEADLOCK).copied().unwrap_or(0);
         let others = seen.errors.values().sum::<u64>() - deadlocks;
         let unwanted = others + seen.miscounts + if ledger == Ledger::OwnRows { deadlocks } else { 0 };
@@ -143,22 +146,40 @@ async fn crash_table(page: &mut Page, family: &str, options: &Options, crashes: 
     Ok(())
 }
 
-async fn crash(cluster: &LocalCluster, ledger: Ledger, target: FaultTarget, count: u32) -> Result<Crashes> {
+async fn crash(options: &Options, ledger: Ledger, target: FaultTarget, count: u32) -> Result<Crashes> {
+    let mut seen = Crashes::default();
+    for done in (0..count).step_by(CRASHES_PER_CLUSTER as usize) {
+        let (cluster, primary) = start(options, [1, 1, 0], ["transactions"; 3]).await?;
+        cluster.admin(primary).await?.run(load::LEDGER_TABLE, ANSWER_TIMEOUT).await?;
+        crash_cluster(&cluster, ledger, target, CRASHES_PER_CLUSTER.min(count - done), &mut seen).await?;
+    }
+    Ok(seen)
+}
+
+async fn crash_cluster(
+    cluster: &LocalCluster,
+    ledger: Ledger,
+    target: FaultTarget,
+    count: u32,
+    seen: &mut Crashes,
+) -> Result<()> {
     let nodes = if target == FaultTarget::Both { SURVIVOR..3 } else { 0..3 };
     let ports = nodes.clone().map(|node| Ok(cluster.node(node)?.clients())).collect::<Result<Vec<_>>>()?;
     let mut load = Load::start_with_ledger(READ_WRITE, cluster, &ports, Some(ledger)).await?;
-    let mut seen = Crashes::default();
     for number in 1..=count {
-        let may_be_lost = async || cluster.followed_by(2).await.filter(|primary| *primary != SURVIVOR);
-        let primary = cluster.wait_until(COMES_UP, "both replicas follow", may_be_lost).await?.value;
+        let primary = primary_to_crash(cluster).await?;
         applied(cluster, primary).await?;
+        load.signal(Signal::CONT)?;
         load.wait_for_all_threads().await?;
+        tokio::time::sleep(LOAD_BEFORE_CRASH).await;
         let term = cluster.status(primary).await?.view_id;
         let begun = Instant::now();
         let fault = cluster.strike(Fault::Kill(primary, target)).await?;
         // The first wait can end with commits that were under way.
         load.wait_for_all_threads().await?;
         load.wait_for_all_threads().await?;
+        // On saturated cores, the old primary would need a minute to catch up.
+        load.signal(Signal::STOP)?;
         cluster.heal(fault).await?;
         for node in nodes.clone() {
             seen.ports = seen.ports.plus(transactions_of(cluster, node, term).await?);
@@ -166,14 +187,31 @@ async fn crash(cluster: &LocalCluster, ledger: Ledger, target: FaultTarget, coun
         let record = load.record.borrow();
         let wait = (0..READ_WRITE.threads).map(|thread| record.longest_gap(begun, |by| by == thread)).max();
         seen.waits_ms.push(wait.unwrap_or_default().as_secs_f64() * 1e3);
-        seen.errors.clone_from(&record.errors);
-        seen.miscounts = record.miscounts;
-        eprintln!(
-            "crash {number} of {count}: {:?}, errors {:?}, miscounts {}",
-            seen.ports, seen.errors, seen.miscounts
-        );
+        eprintln!("crash {number} of {count}: {:?}, errors {:?}", seen.ports, record.errors);
     }
-    Ok(seen)
+    // Each thread checks its counter once more.
+    load.signal(Signal::CONT)?;
+    load.wait_for_all_threads().await?;
+    let record = load.record.borrow();
+    for (code, errors) in &record.errors {
+        *seen.errors.entry(*code).or_default() += errors;
+    }
+    seen.miscounts += record.miscounts;
+    Ok(())
+}
+
+/// The survivor leads if it was the most recent node, and does not hand over to nodes that have just crashed.
+async fn primary_to_crash(cluster: &LocalCluster) -> Result<usize> {
+    let survivor = cluster.node(SURVIVOR)?.endpoint;
+    let other_primary = async || {
+        let primary = cluster.followed_by(2).await?;
+        if primary == SURVIVOR {
+            let request = Request::HandOver { target: Some(cluster.node(0).ok()?.id()) };
+            cluster.caller().call(&survivor, request, ANSWER_TIMEOUT).await.ok()?;
+        }
+        (primary != SURVIVOR).then_some(primary)
+    };
+    Ok(cluster.wait_until(COMES_UP, "both replicas follow", other_primary).await?.value)
 }
 
 async fn transactions_of(cluster: &LocalCluster, node: usize, term: u64) -> Result<TransactionCounts> {

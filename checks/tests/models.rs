@@ -163,6 +163,7 @@ fn mutants_of_elections_are_found() {
 fn nightly_mutants_of_leading_are_found() {
     are_found(&[
         "L4 everybody acknowledges",
+        "L9 answers before its marker",
         "T1 the target stands too soon",
         "T1 the final set is read too soon",
         "T1 given up, and left closed",

@@ -251,6 +251,11 @@ fn fixed_schedules_catch_rare_mutants() {
             "I12",
         ),
         ("await-read-leases", LEASE_OUT_OF_REACH, "I15"),
+        (
+            "answer-after-marker",
+            include_str!("../schedules/commit-in-doubt-across-unopened-terms.txt"),
+            "I18",
+        ),
         ("answer-in-later-term", WAITING_COMMITS, "I18"),
         ("keep-own-flush", FLUSHED_SUCCESSORS, "I16"),
         ("kill-hard", CUT_OFF, "I2"),

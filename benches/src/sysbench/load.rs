@@ -2,6 +2,7 @@
 
 use crate::load::ANSWER_TIMEOUT;
 use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -63,7 +64,7 @@ impl Record {
 pub(crate) struct Load {
     threads: usize,
     pub(crate) record: watch::Receiver<Record>,
-    _process: Child,
+    process: Child,
 }
 
 impl Load {
@@ -102,7 +103,7 @@ impl Load {
                 });
             }
         });
-        let mut load = Self { threads: workload.threads, record, _process: process };
+        let mut load = Self { threads: workload.threads, record, process };
         load.wait_for_all_threads().await?;
         Ok(load)
     }
@@ -114,6 +115,13 @@ impl Load {
         tokio::time::sleep(duration).await;
         self.record.has_changed().context("sysbench exited")?;
         Ok((commits() - before) as f64 / begun.elapsed().as_secs_f64())
+    }
+
+    /// Suspends or resumes the clients.
+    pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        let id = self.process.id().context("sysbench exited")?;
+        let pid = Pid::from_raw(id.try_into()?).context("a process ID")?;
+        Ok(kill_process(pid, signal)?)
     }
 
     /// Waits until every thread has committed again.

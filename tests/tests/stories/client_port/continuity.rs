@@ -114,8 +114,15 @@ async fn crash_under_load(cluster: LocalCluster, targets: &[FaultTarget]) -> Res
     };
     let crashes = async {
         for target in targets {
-            let may_be_lost =
-                async || cluster.followed_by(port).await.filter(|primary| *primary != port || port == 1);
+            // The last node leads if it was the most recent one, and does not hand over to nodes that have just crashed.
+            let may_be_lost = async || {
+                let primary = cluster.followed_by(port).await?;
+                let is_needed = primary == port && *target == FaultTarget::Both;
+                if is_needed {
+                    story.hand_over(port, 0).await.ok()?;
+                }
+                (!is_needed).then_some(primary)
+            };
             let primary = cluster.wait_until(HEALS, "all replicas follow", may_be_lost).await?.value;
             all_commit().await?;
             let fault = cluster.strike(Fault::Kill(primary, *target)).await?;
@@ -202,7 +209,7 @@ impl Held {
         Ok(primary)
     }
 
-    async fn is_closed(self) -> Result<()> {
+    async fn loses_connection(self) -> Result<()> {
         let error = self.result().await?.err().context("the COMMIT has succeeded")?;
         ensure!(matches!(error.downcast_ref(), Some(mysql_async::Error::Io(_))), "{error:#}");
         Ok(())
@@ -296,7 +303,7 @@ async fn nightly_commit_of_a_dead_primary_is_confirmed_unless_an_operator_gives_
             })
             .await?;
         cluster.wait_until(HEALS, "the survivor is chosen", repairs).await?;
-        held.is_closed().await?;
+        held.loses_connection().await?;
         story.cluster.end()?;
     }
     Ok(())
@@ -345,7 +352,7 @@ fn suspend_port(flavor: Flavor) -> Result<()> {
             cluster.wait_until(HEALS, "the last node leads", leads).await?;
             cluster.heal(suspension).await?;
             if is_rebuilt {
-                held.is_closed().await?;
+                held.loses_connection().await?;
             } else {
                 primary = held.succeeds(cluster, 1).await?;
             }
@@ -376,7 +383,7 @@ async fn nightly_commit_has_no_answer_in_the_same_term() -> Result<()> {
             } else {
                 admin.run(&format!("KILL {thread}"), HEALS).await?;
             }
-            held.is_closed().await?;
+            held.loses_connection().await?;
         }
         story.cluster.end()?;
     }
@@ -403,7 +410,7 @@ async fn nightly_port_falls_back_under_a_leader_of_the_previous_release() -> Res
     let held = Held::commit(cluster, primary, conn).await?;
     cluster.mysqld(primary)?.signal(Signal::KILL)?;
     replicas.iter().try_for_each(|replica| replica.signal(Signal::CONT))?;
-    held.is_closed().await?;
+    held.loses_connection().await?;
     ensure!(code(run(&mut open, "COMMIT").await)? == 1213);
     story.cluster.end()
 }
