@@ -10,6 +10,7 @@ use xenon_api::{JobKind, JobStatus, Maintenance, NodeState, NodeStatus, Replicat
 use xenon_election::{NodeId, Standing};
 
 mod claims;
+mod import;
 mod overlaps;
 
 const FIRST: &str = "10.0.0.1:8801";

@@ -98,8 +98,9 @@ async fn an_idle_transaction_and_a_hung_agent_do_not_block_a_switchover() -> Res
     story.event(primary, "did not finish draining", Instant::now(), HEALS).await?;
     story.heal(hung).await?;
 
-    ensure!(run(&mut idle, "INSERT INTO pairs VALUES (1)").await.is_err(), "the lost transaction continued");
+    // This row changes what the idle transaction has read, so the port cannot replay it.
     run(&mut connect(&story, third).await?, "INSERT INTO pairs VALUES (2)").await?;
+    ensure!(run(&mut idle, "INSERT INTO pairs VALUES (1)").await.is_err(), "the lost transaction continued");
     ensure!(stored_rows(&story, target).await? == 1);
     story.end(2, Vec::new()).await.map(drop)
 }

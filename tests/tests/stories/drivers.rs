@@ -183,8 +183,9 @@ impl DriverTest {
         self.failures.extend(on_each(&mut self.clients, "open transaction", begin).await);
         let began = std::time::Instant::now();
         let crash = self.story.strike(Fault::Kill(self.primary, FaultTarget::Mysqld)).await?;
-        // A parameter that is sent in parts must not go to the dying server, or its session cannot move.
-        self.story.taken_over(began, HEALS).await?;
+        // A parameter that is sent in parts must not go to the dying server, or its session cannot move. A killed
+        // process can keep its connections open for longer than a failover takes.
+        self.story.event(self.primary, "is gone", began, HEALS).await?;
         let finish = async |client: &mut Client| {
             client.run("credit").await?;
             client.commits += 1;
