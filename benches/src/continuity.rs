@@ -151,7 +151,11 @@ async fn crash(options: &Options, ledger: Ledger, target: FaultTarget, count: u3
     for done in (0..count).step_by(CRASHES_PER_CLUSTER as usize) {
         let (cluster, primary) = start(options, [1, 1, 0], ["transactions"; 3]).await?;
         cluster.admin(primary).await?.run(load::LEDGER_TABLE, ANSWER_TIMEOUT).await?;
-        crash_cluster(&cluster, ledger, target, CRASHES_PER_CLUSTER.min(count - done), &mut seen).await?;
+        let crashes = CRASHES_PER_CLUSTER.min(count - done);
+        if let Err(error) = crash_cluster(&cluster, ledger, target, crashes, &mut seen).await {
+            eprintln!("{}", cluster.diagnostics().await);
+            return Err(error);
+        }
     }
     Ok(seen)
 }

@@ -1,7 +1,7 @@
 //! Runs sysbench and records its commits and errors.
 
 use crate::load::ANSWER_TIMEOUT;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -130,9 +130,13 @@ impl Load {
         let all = self.record.wait_for(|record| {
             (0..self.threads).all(|thread| record.commits.iter().skip(known).any(|(_, by)| *by == thread))
         });
-        let have_committed = timeout(ANSWER_TIMEOUT, all).await.is_ok_and(|all| all.is_ok());
-        ensure!(have_committed, "sysbench exited or stalled after: {}", self.record.borrow().last_message);
-        Ok(())
+        let failure = match timeout(ANSWER_TIMEOUT, all).await.map(|all| all.is_ok()) {
+            Ok(true) => return Ok(()),
+            Ok(false) => format!("ended with {}", timeout(ANSWER_TIMEOUT, self.process.wait()).await??),
+            Err(_) => "stalled".to_owned(),
+        };
+        let Record { errors, last_message, .. } = &*self.record.borrow();
+        bail!("sysbench {failure} after the errors {errors:?} and the message: {last_message}")
     }
 }
 
