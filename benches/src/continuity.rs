@@ -213,9 +213,13 @@ async fn primary_to_crash(cluster: &LocalCluster) -> Result<usize> {
             let request = Request::HandOver { target: Some(cluster.node(0).ok()?.id()) };
             cluster.caller().call(&survivor, request, ANSWER_TIMEOUT).await.ok()?;
         }
+        // A rewound node cannot help to replace a lost host until it has caught up, and reports that as a warning.
+        for node in 0..3 {
+            cluster.status(node).await.ok().filter(|status| status.warnings.is_empty())?;
+        }
         (primary != SURVIVOR).then_some(primary)
     };
-    Ok(cluster.wait_until(COMES_UP, "both replicas follow", other_primary).await?.value)
+    Ok(cluster.wait_until(COMES_UP, "both replicas follow without a warning", other_primary).await?.value)
 }
 
 async fn transactions_of(cluster: &LocalCluster, node: usize, term: u64) -> Result<TransactionCounts> {
