@@ -66,7 +66,8 @@ pub(crate) async fn measure(
                  `client.continuity` at `transactions`. With rows of their own, the clients have one table each. Every transaction also\n\
                  increments and reads a counter of its client, so that a lost or repeated one shows. The errors with shared rows include the\n\
                  servers' own deadlocks. The wait is the longest time between two commits of one client. The load pauses\n\
-                 while the old primary returns, and runs for a second before each crash."
+                 until the old primary has caught up, and runs for a second before each crash.\n\
+                 When hosts are lost, the clients use the port of a node with priority 0, which survives."
             ),
         );
         for (name, options) in &families {
