@@ -1,4 +1,4 @@
-//! What applications see in a crash with `client.continuity`, and what the feature costs.
+//! Measures the errors of applications in a crash with `client.continuity`, and the cost of the feature.
 
 use crate::load::{ANSWER_TIMEOUT, applied, connect, server};
 use crate::page::Page;

@@ -39,7 +39,7 @@ pub struct ReplayHazards {
     pub active_views: Vec<String>,
 }
 
-/// What has become of the transactions that were under way at client ports when their server was lost.
+/// The outcomes of the transactions that were under way at client ports when their server was lost.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]

@@ -246,7 +246,7 @@ section! {
         /// While this node knows no leader, its read port uses the local server and `/ready` keeps passing. A node that is
         /// cut off from a working cluster then serves ever older data.
         "read-without-primary" read_without_primary: bool = false,
-        /// What the port continues after a crash of the primary: `off`, `transactions` (reads, open transactions and their
+        /// The work that the port continues after a crash of the primary: `off`, `transactions` (reads, open transactions and their
         /// commits) or `all` (also autocommit writes). Unless it is `off`, commits have a `SAVEPOINT` in the binary log.
         "continuity" continuity: Continuity = Continuity::Off,
         /// Maximum number of connections, for both ports together.

@@ -6,7 +6,7 @@ use crate::rules::{Rule, Rules};
 use serde::{Deserialize, Serialize};
 use xenon_gtid::{GtidSet, Uuid};
 
-/// What a port knows about the log before it sends a commit.
+/// A port's knowledge of the log before it sends a commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitStamp {
     /// The cluster.

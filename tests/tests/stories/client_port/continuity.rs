@@ -39,7 +39,7 @@ async fn begin(cluster: LocalCluster) -> Result<(Story, usize)> {
     Ok((story, primary))
 }
 
-/// What a client repeats. Each client has rows of its own.
+/// The work that a client repeats. Each client has rows of its own.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Work {
     Text,
