@@ -113,6 +113,11 @@ impl Link {
         Ok(packet)
     }
 
+    /// Returns whether the packet taken last was the first one of a reply.
+    pub(crate) fn has_begun_reply(&self) -> bool {
+        self.sequence == 2
+    }
+
     /// Queues a packet that already has a header.
     pub(crate) fn put(&mut self, packet: &[u8]) {
         self.output.extend_from_slice(packet);

@@ -34,10 +34,19 @@ enum Lost {
     Client,
 }
 
+/// How the server has ended the text with the tag and the COMMIT.
+enum Replied {
+    Commit(BytesMut),
+    TagFailed(BytesMut),
+    /// The reply to the next command. After a `KILL QUERY` between the two statements, the server announces another
+    /// result, but neither runs the COMMIT nor sends an error.
+    Option(BytesMut),
+}
+
 enum Commit {
     /// The OK or error packet.
     Answered(BytesMut, FollowedBy),
-    /// The tag has failed. The transaction is still open, and the COMMIT has not run.
+    /// The tag has failed or was interrupted. The transaction is still open, and the COMMIT has not run.
     Untagged,
     InDoubt {
         was_disconnected: bool,
@@ -156,36 +165,43 @@ impl Session {
     /// Sends the tag and the COMMIT as one text, in which an error ends the rest. A COMMIT that was merely queued behind
     /// a failed tag would commit without it.
     async fn commit(&mut self, text: &[u8], commit: &TaggedCommit) -> Result<Commit, End> {
-        let sets_option = !self.handshake.capabilities.contains(CapabilityFlags::CLIENT_MULTI_STATEMENTS);
+        let has_option = self.handshake.capabilities.contains(CapabilityFlags::CLIENT_MULTI_STATEMENTS);
         let (context, client) = (&self.context, &mut self.client);
         let server = self.server.as_mut().ok_or(End::ServerLeft)?;
-        if sets_option {
+        if !has_option {
             server.queue(SET_OPTION, &MULTI_STATEMENTS_ON);
         }
         server.queue(QUERY, &[format!("SAVEPOINT {}; ", commit.tag).as_bytes(), text].concat());
-        if sets_option {
-            server.queue(SET_OPTION, &MULTI_STATEMENTS_OFF);
-        }
+        // This restores the client's option, and its reply marks the end of the replies to the text.
+        server.queue(SET_OPTION, if has_option { &MULTI_STATEMENTS_ON } else { &MULTI_STATEMENTS_OFF });
         let replies = async {
-            if sets_option {
+            if !has_option {
                 receive(context, client, server).await?;
             }
             let tagged = receive(context, client, server).await?;
-            if is_error(&tagged) { Ok(Err(tagged)) } else { receive(context, client, server).await.map(Ok) }
+            if is_error(&tagged) {
+                return Ok(Replied::TagFailed(tagged));
+            }
+            let next = receive(context, client, server).await?;
+            Ok(if server.link.has_begun_reply() { Replied::Option(next) } else { Replied::Commit(next) })
         };
         let replied = match replies.await {
             Ok(replied) => replied,
             Err(Lost::Client) => return Err(self.on_client_left()),
             Err(lost) => return Ok(Commit::InDoubt { was_disconnected: matches!(lost, Lost::Disconnected) }),
         };
+        let is_restored = match &replied {
+            Replied::Option(reply) => !is_error(reply),
+            _ => self.receive_own().await?.is_some_and(|reply| !is_error(&reply)),
+        };
         // A client without that option must not gain it.
-        if sets_option && self.receive_own().await?.is_none_or(|reply| is_error(&reply)) {
+        if !is_restored {
             self.disconnect();
         }
-        let followed_by = if sets_option { FollowedBy::SetOption } else { FollowedBy::Nothing };
         match replied {
-            Ok(reply) => Ok(Commit::Answered(reply, followed_by)),
-            Err(error) => Box::pin(self.after_failed_tag(error)).await,
+            Replied::Commit(reply) => Ok(Commit::Answered(reply, FollowedBy::SetOption)),
+            Replied::TagFailed(error) => Box::pin(self.after_failed_tag(error)).await,
+            Replied::Option(_) => Ok(Commit::Untagged),
         }
     }
 

@@ -196,7 +196,11 @@ impl State {
     /// Removes the error of the port's own statement from the session's diagnostics, and returns the server's status.
     pub(crate) async fn forget_own_error(&mut self, server: &mut Server) -> Result<StatusFlags, Failure> {
         self.leftovers.lose(DIAGNOSTICS);
-        server.clear_warnings().await?;
+        match server.clear_warnings().await {
+            // A KILL QUERY can interrupt this query too, and must not cost the connection.
+            Ok(()) | Err(Failure::Refused(_)) => {}
+            Err(failure) => return Err(failure),
+        }
         server.call(PING, &[]).await?.status.ok_or(MALFORMED)
     }
 

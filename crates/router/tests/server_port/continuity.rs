@@ -14,6 +14,7 @@ crate::on_both_families!(
     purged_log_gives_no_answer,
     only_a_later_term_answers,
     failed_tag_leaves_the_outcome_unknown,
+    interrupted_tag_gets_a_true_answer,
     session_that_cannot_move_gets_its_answer,
     tagged_commit_leaves_no_trace,
     interrupted_read_is_sent_again,
@@ -183,6 +184,36 @@ fn failed_tag_leaves_the_outcome_unknown(fixture: &mut Fixture<'_>) {
     fixture.fail_over();
     assert_eq!(client.reply().error, Some(CLOSED));
     fixture.admin.run("BACKUP STAGE END; DROP TABLE a.aria");
+}
+
+/// Sends a COMMIT while a series of `KILL QUERY` runs, which may hit the tag, the COMMIT or the gap between them.
+fn commit_under_kills(admin: &mut Client, thread: u32, client: &mut Client) {
+    admin.start(&format!("KILL QUERY {thread};").repeat(100));
+    client.start("COMMIT");
+    assert_eq!(admin.reply().error, None);
+}
+
+fn interrupted_tag_gets_a_true_answer(fixture: &mut Fixture<'_>) {
+    let mut fixture = with_transactions(fixture);
+    let mut killer = fixture.connect_admin();
+    let mut committed = 0;
+    for round in 0..600 {
+        let capabilities = if round % 2 == 0 { USER.capabilities } else { SINGLE_STATEMENTS };
+        let mut client = connect(fixture.write_port, Login { capabilities, ..USER }).unwrap();
+        client.run("BEGIN");
+        client.run(INSERT);
+        let (_, thread) = fixture.router.locate(client.greeting.connection_id()).unwrap();
+        if round % 25 == 0 {
+            fixture.lose_next_exchange(Health::Deaf, || commit_under_kills(&mut killer, thread, &mut client));
+            fixture.fail_over();
+        } else {
+            commit_under_kills(&mut killer, thread, &mut client);
+        }
+        let error = client.reply().error;
+        assert!(matches!(error, None | Some(1213 | 1317)), "round {round}: {error:?}");
+        committed += u32::from(error.is_none());
+        assert_eq!(fixture.admin.run("SELECT COUNT(*) FROM a.t"), committed.to_string(), "round {round}");
+    }
 }
 
 fn session_that_cannot_move_gets_its_answer(fixture: &mut Fixture<'_>) {

@@ -255,6 +255,13 @@ impl<'a> Fixture<'a> {
         connect(self.write_port, USER).unwrap()
     }
 
+    /// Opens another direct session like [`Fixture::admin`].
+    pub(crate) fn connect_admin(&self) -> Client {
+        let account = &self.server.admin;
+        let login = Login { user: &account.user, password: &account.password, schema: "", ..USER };
+        connect(self.server.address, login).unwrap()
+    }
+
     /// Logs in from the client host 127.1.0.`host`.
     pub(crate) fn connect_from(
         &self,
@@ -360,14 +367,10 @@ impl<'a> Fixture<'a> {
         send();
         wait_until(|| primary.loss.has_happened.load(Ordering::SeqCst));
         // The reply to a tag can precede the end of its COMMIT.
-        let account = &self.server.admin;
-        let mut admin = connect(
-            self.server.address,
-            Login { user: &account.user, password: &account.password, schema: "", ..USER },
-        )
-        .unwrap();
-        let running =
-            "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'shop' AND command <> 'Sleep'";
+        let mut admin = self.connect_admin();
+        // MariaDB lists an idle session as killed after a KILL QUERY.
+        let running = "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'shop' \
+            AND command <> 'Sleep' AND (command <> 'Killed' OR info IS NOT NULL)";
         wait_until(|| admin.run(running) == "0");
     }
 
