@@ -1,6 +1,6 @@
 //! Sessions on the client port survive switchovers, and reach the right server. `tests/essential` has the crash.
 
-mod continuity;
+pub(crate) mod continuity;
 mod cooperation;
 mod hosts;
 mod unlogged;

@@ -1,10 +1,11 @@
 //! T5: the primary crashes while both replicas are inside one long statement, and leads again after its restart.
 
+use crate::client_port::continuity::{Held, TABLES, with_ports};
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
 use xenon_api::Request;
-use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Signal};
-use xenon_tests::{HEALS, Story, http, options_of, strike};
+use xenon_testkit::{Direction, Fault, FaultTarget, Flavor, LocalCluster, Options, Reach, Signal};
+use xenon_tests::{HEALS, Story, create_on_hosts, http, options_of, strike, with_slow_elections};
 
 /// `app.gate()` sleeps while an otherwise unused variable is set on the server. The agent would end a lock instead.
 const SCHEMA: &str = "CREATE TABLE app.keyless (n INT); INSERT INTO app.keyless VALUES (0); \
@@ -19,12 +20,20 @@ struct Backlogged {
     replicas: [usize; 2],
 }
 
+fn options(flavor: Flavor) -> Result<Options> {
+    let mut options = options_of(flavor, 3)?;
+    options.server_lines.push("sync-relay-log=1".to_owned());
+    options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
+    Ok(options)
+}
+
 impl Backlogged {
     async fn start(flavor: Flavor) -> Result<Self> {
-        let mut options = options_of(flavor, 3)?;
-        options.server_lines.push("sync-relay-log=1".to_owned());
-        options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
-        let (story, primary) = Story::quiet_on(LocalCluster::create(options)?).await?;
+        Self::on(LocalCluster::create(options(flavor)?)?).await
+    }
+
+    async fn on(cluster: LocalCluster) -> Result<Self> {
+        let (story, primary) = Story::quiet_on(cluster).await?;
         let replicas = [(primary + 1) % 3, (primary + 2) % 3];
         story.run_on(primary, SCHEMA).await?;
         story.insert_ids(primary, 0..10).await?;
@@ -98,6 +107,11 @@ impl Backlogged {
         for agent in suspended.into_iter().rev() {
             cluster.heal(agent).await?;
         }
+        self.wait_for_applying_leader().await
+    }
+
+    async fn wait_for_applying_leader(&self) -> Result<usize> {
+        let cluster = &self.story.cluster;
         let applying = async || {
             let progress = cluster.statuses().await.into_iter().map(|status| status?.promotion);
             progress
@@ -211,4 +225,44 @@ async fn nightly_a_leader_yields_to_an_agent_of_the_second_release() -> Result<(
     cluster.start_agent_of(&std::path::Path::new(&directory).join("xenon"), it.primary)?;
     cluster.wait_until(HEALS, "the agent answers", async || cluster.status(it.primary).await.ok()).await?;
     it.restart_and_commit(11).await
+}
+
+/// L9.3: the leader that yields lacks the commit, and must not call it lost.
+fn commit_in_doubt_across_a_yield(flavor: Flavor) -> Result<()> {
+    create_on_hosts(with_slow_elections(with_ports(options(flavor)?)), async |cluster| {
+        let it = Backlogged::on(cluster).await?;
+        let (story, cluster) = (&it.story, &it.story.cluster);
+        story.run_on(it.primary, TABLES).await?;
+        // The commit is in the relay logs, then in a tail that is rewound, and then in one that joins the history.
+        let cases =
+            [(1, Direction::Incoming, false), (2, Direction::Both, false), (3, Direction::Both, true)];
+        for (count, direction, keeps_tail) in cases {
+            it.set_monitor(false).await?;
+            let conn = Held::open(cluster, it.primary).await?;
+            let cut = story.strike(Fault::Cut(it.primary, direction, Reach::Nodes)).await?;
+            let held = Held::commit(cluster, it.primary, conn).await?;
+            if keeps_tail {
+                let statement = "CREATE TABLE app.orphan (id INT PRIMARY KEY) ENGINE = MyISAM";
+                it.write_unacknowledged(statement, "orphan").await?;
+            }
+            strike(cluster.mysqld(it.primary)?, Signal::KILL)?;
+            let leader = it.wait_for_applying_leader().await?;
+            cluster.heal(cut).await?;
+            story.wait_for_output(it.primary, &["status"], "now in app.keyless").await?;
+            ensure!(!held.is_answered(), "node {leader} has answered before its marker");
+            it.restart_and_commit(10 + u64::from(count)).await?;
+            ensure!(held.succeeds(cluster, count).await? == it.primary);
+        }
+        it.story.cluster.end()
+    })
+}
+
+#[test]
+fn nightly_commit_in_doubt_takes_effect_once_across_a_yield_on_mysql() -> Result<()> {
+    commit_in_doubt_across_a_yield(Flavor::MySql)
+}
+
+#[test]
+fn nightly_commit_in_doubt_takes_effect_once_across_a_yield_on_mariadb() -> Result<()> {
+    commit_in_doubt_across_a_yield(Flavor::MariaDb)
 }

@@ -11,13 +11,14 @@ use tokio::time::timeout;
 use xenon_api::{RebuildOptions, Request, TransactionCounts};
 use xenon_testkit::{Direction, Fault, FaultTarget, Flavor, LocalCluster, Options, Reach, Signal};
 use xenon_tests::client_port::{code, connect, run, value};
+use xenon_tests::sites::{nodes_of, with_sites};
 use xenon_tests::{
     COMES_UP, HEALS, REBUILT, Story, configure, create_on_hosts, earlier_release, options_of,
-    wait_for_report, with_slow_elections, xenoncli,
+    wait_for_report, wait_for_success, with_slow_elections, xenoncli,
 };
 
 /// The ledger's key is generated, so that a second execution shows.
-const TABLES: &str = "CREATE TABLE app.ledger (id SERIAL PRIMARY KEY, client INT);
+pub(crate) const TABLES: &str = "CREATE TABLE app.ledger (id SERIAL PRIMARY KEY, client INT);
     CREATE TABLE app.counters (client INT PRIMARY KEY, n INT);
     INSERT INTO app.counters VALUES (0, 0), (1, 0), (2, 0), (3, 0), (4, 0), (5, 0), (6, 0), (7, 0)";
 const INCREMENT: &str = "UPDATE counters SET n = n + 1 WHERE client = ";
@@ -25,7 +26,7 @@ const WAITING: &str =
     "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for semi-sync%'";
 
 /// A port waits longer than any test does, so a closed connection is a decision and no timeout.
-fn with_ports(mut options: Options) -> Options {
+pub(crate) fn with_ports(mut options: Options) -> Options {
     options.has_client_ports = true;
     options.agent_keys.push(("client".to_owned(), "continuity".to_owned(), "all".into()));
     options.agent_keys.push(("client".to_owned(), "wait".to_owned(), 600_000.into()));
@@ -176,10 +177,10 @@ async fn nightly_clients_notice_no_crash_in_a_pair() -> Result<()> {
 }
 
 /// A transaction that increments a counter, and whose COMMIT the test holds up.
-struct Held(JoinHandle<Result<()>>);
+pub(crate) struct Held(JoinHandle<Result<()>>);
 
 impl Held {
-    async fn open(cluster: &LocalCluster, port: usize) -> Result<Conn> {
+    pub(crate) async fn open(cluster: &LocalCluster, port: usize) -> Result<Conn> {
         let mut conn = connect(cluster, &cluster.node(port)?.clients(), false).await?;
         run(&mut conn, "BEGIN").await?;
         run(&mut conn, &format!("{INCREMENT}0")).await?;
@@ -187,7 +188,7 @@ impl Held {
     }
 
     /// Returns once the commit is in the primary's log, and waits for a replica.
-    async fn commit(cluster: &LocalCluster, primary: usize, mut conn: Conn) -> Result<Held> {
+    pub(crate) async fn commit(cluster: &LocalCluster, primary: usize, mut conn: Conn) -> Result<Held> {
         let mut admin = cluster.admin(primary).await?;
         let task = tokio::spawn(async move { Ok(conn.query_drop("COMMIT").await?) });
         let waits = async || admin.row::<u8>(WAITING, HEALS).await.ok().filter(|count| *count > 0);
@@ -195,12 +196,16 @@ impl Held {
         Ok(Held(task))
     }
 
+    pub(crate) fn is_answered(&self) -> bool {
+        self.0.is_finished()
+    }
+
     async fn result(self) -> Result<Result<()>> {
         Ok(timeout(REBUILT, self.0).await.context("the COMMIT has no answer")??)
     }
 
     /// Checks that the COMMIT succeeds, and that the counter then has this value. Returns the primary.
-    async fn succeeds(self, cluster: &LocalCluster, count: u32) -> Result<usize> {
+    pub(crate) async fn succeeds(self, cluster: &LocalCluster, count: u32) -> Result<usize> {
         self.result().await??;
         let primary = cluster.wait_all_following(cluster.nodes().len() - 1, HEALS).await?.value;
         let stored: u32 =
@@ -288,7 +293,7 @@ async fn nightly_commit_of_a_dead_primary_is_confirmed_unless_an_operator_gives_
         demand(1 - primary, Request::Monitor { on: false }).await?;
         let held = commit_only_on(&story, primary, primary, FaultTarget::Mysqld).await?;
         cluster
-            .wait_until(HEALS, "the COMMIT is answered", async || held.0.is_finished().then_some(()))
+            .wait_until(HEALS, "the COMMIT is answered", async || held.is_answered().then_some(()))
             .await?;
         demand(1 - primary, Request::Monitor { on: true }).await?;
         demand(1 - primary, Request::MysqlStart).await?;
@@ -386,6 +391,30 @@ async fn nightly_commit_has_no_answer_in_the_same_term() -> Result<()> {
             held.loses_connection().await?;
         }
         story.cluster.end()?;
+    }
+    Ok(())
+}
+
+/// The lost site may have shown the commit to clients, so the promoted one must not replay it.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_commit_has_no_answer_after_a_site_promotion() -> Result<()> {
+    for flavor in [Flavor::MySql, Flavor::MariaDb] {
+        let cluster = LocalCluster::create(with_sites(with_ports(options_of(flavor, 3)?)))?;
+        cluster.serve(2 * COMES_UP).await?;
+        let primary = cluster.wait_for_standby_site(HEALS).await?.value;
+        let mut admin = cluster.admin(primary).await?;
+        admin.run(TABLES, HEALS).await?;
+        let standby = nodes_of(1).start;
+        let conn = Held::open(&cluster, standby).await?;
+        for voter in nodes_of(0).filter(|node| *node != primary) {
+            cluster.mysqld(voter)?.signal(Signal::STOP)?;
+        }
+        let held = Held::commit(&cluster, primary, conn).await?;
+        nodes_of(0).try_for_each(|node| cluster.kill_node(node))?;
+        let promote = async || xenoncli(&cluster, standby, &["site", "promote", "west", "--confirm", "west"]);
+        wait_for_success(&cluster, HEALS, "the standby no longer hears the leader", promote).await?;
+        held.loses_connection().await?;
+        cluster.end()?;
     }
     Ok(())
 }
