@@ -202,7 +202,10 @@ fn unfinished_step(answers: &[Answer], waited: Duration, has_seen_restart: bool)
         return (has_answers && waited < SWITCHOVER_TIMEOUT).then(|| "there is no primary".to_owned());
     };
     if let Some(status) = statuses(answers).find(|status| is_in_restart_window(status)) {
-        return Some(format!("{} is in the maintenance of another rolling operation", status.id));
+        return Some(format!(
+            "{} is in maintenance, because another rolling operation restarts it",
+            status.id
+        ));
     }
     let is_patient = waited < MAINTENANCE || has_seen_restart;
     let blocker =
