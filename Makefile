@@ -14,6 +14,8 @@ SEEDS ?= 10000
 
 # The quarters of the nightly tests that `make nightly-tests` runs.
 SHARDS ?= 1 2 3 4
+# The parts that `make nightly` runs; scripts/nightly lists them. The default is all.
+PARTS ?=
 # The parts that `make servers` runs.
 SERVERS ?= mariadb-10.11 mariadb-11.8 mysql-8.0 mysql-8.4 mysql-9 guides
 
@@ -132,17 +134,8 @@ guides: ## Run the setups and fault drills of the Go tool's guides on MySQL 5.7.
 	@$(call setup,guides) && \
 	MYSQL_BASEDIR=$$MYSQL_8020_BASEDIR scripts/run-tests $(PROFILE) guides $(ARGS)
 
-nightly: ## Run nightly-packages, test-hosts, nightly-bare, nightly-tests, servers and 50 minutes of chaos (MINUTES=…), continuing after a failure
-	@failed= ; \
-	for part in nightly-packages test-hosts nightly-bare nightly-tests servers; do \
-		$(MAKE) --no-print-directory $$part ARGS= || failed="$$failed $$part"; \
-	done; \
-	$(MAKE) --no-print-directory test-hosts ARGS=--import || failed="$$failed hosts-import"; \
-	$(MAKE) --no-print-directory chaos MINUTES=$(if $(filter file,$(origin MINUTES)),50,$(MINUTES)) || failed="$$failed chaos"; \
-	$(MAKE) --no-print-directory chaos MINUTES=5 ARGS=--archive || failed="$$failed chaos-archive"; \
-	$(MAKE) --no-print-directory chaos MINUTES=10 ARGS=--sites || failed="$$failed chaos-sites"; \
-	$(MAKE) --no-print-directory chaos MINUTES=15 ARGS="--sites --operations" || failed="$$failed chaos-operations"; \
-	[ -z "$$failed" ] || { echo "Failed:$$failed" >&2; exit 1; }
+nightly: ## Run the package, host and nightly tests, other server versions and chaos, and list the results (PARTS=… MINUTES=…)
+	@MAKE='$(MAKE)' MINUTES=$(if $(filter file,$(origin MINUTES)),,$(MINUTES)) scripts/nightly $(PARTS)
 
 nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)
 	@$(call setup,nightly) && \
