@@ -119,6 +119,14 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     }
     // The account check can wait, because voters have just logged in.
     let is_deferred = marks_later && (is_closed || seen.clients_first);
+    let receives = server.replication.as_ref().is_some_and(|it| it.receiver != ReceiverState::Stopped);
+    // The marker may wait throughout a partition, after which the old primary follows a later leader.
+    if marks_later && !is_deferred && receives {
+        plan.push(
+            Step::StopReceiver,
+            "the old primary must not relay a later term's transactions to this server",
+        );
+    }
     if !seen.account_checked && !is_deferred {
         let members = seen.members.clone();
         plan.push(Step::EnsureAccount { members }, "replicas log in with it, and the marker waits for them");

@@ -28,6 +28,11 @@ async fn target_whose_marker_fails_keeps_serving() -> Result<()> {
     let has_failed = async || std::fs::read_to_string(&log).ok()?.contains(&failure).then_some(());
     story.cluster.wait_until(OUTAGE_TIMEOUT, &failure, has_failed).await?;
     let failed = Instant::now();
+    let has_stopped = async || {
+        let replication = story.cluster.status(target).await.ok()?.mysql.replication;
+        replication.is_none_or(|replication| !replication.io_running).then_some(())
+    };
+    story.cluster.wait_until(HEALS, "the target receives nothing more", has_stopped).await?;
     story.wait_for_writes().await?;
     ensure!(story.served_by(failed) == [target], "served by {:?}", story.served_by(failed));
 
