@@ -3,7 +3,7 @@
 use crate::mysqld::{Item, marker};
 use crate::state::{State, index};
 use std::collections::{BTreeMap, BTreeSet};
-use xenon_election::{ConfigId, Effect, GroupConfig, Message, NodeId, Term};
+use xenon_election::{ConfigId, Effect, FinalHistory, Finality, GroupConfig, Message, NodeId, Term};
 use xenon_gtid::GtidSet;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
@@ -111,7 +111,9 @@ impl State {
 
     pub(crate) fn note_answering(&mut self, at: usize) {
         let history = self.nodes.get(at).and_then(|node| node.core.final_history());
-        self.history.answering.extend(history.map(|history| history.term));
+        let answers =
+            |it: &FinalHistory| it.decides(it.cluster, it.term.saturating_sub(1)) == Finality::Final;
+        self.history.answering.extend(history.filter(answers).map(|history| history.term));
     }
 
     /// C1: checks a leader's change of the config `old`.

@@ -129,6 +129,12 @@ fn leadership_mutants() -> Vec<Run> {
             three().terms(3).writes(1).once(),
             "I18",
         ),
+        mutant(
+            "L9 the only copy answers",
+            Rule::OnlyCopyGivesNoAnswer,
+            alone().terms(3).binlog_losses(2),
+            "I18",
+        ),
         mutant("L4 W falls at once", Rule::LargerW, four(), "I2"),
         mutant("L4 W falls before strays have stopped", Rule::WaitForNonVoters, four(), "I2"),
         mutant(

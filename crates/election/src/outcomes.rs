@@ -23,6 +23,8 @@ pub struct FinalHistory {
     /// The leader's term.
     pub term: Term,
     forced_in: Option<Term>,
+    /// The only voter with data leads even after it has lost the end of its log, and kept those rows (S3).
+    is_only_copy: bool,
     rules: Rules,
 }
 
@@ -33,14 +35,14 @@ pub enum Finality {
     Final,
     /// The commit may still be written or lost.
     NotYet,
-    /// An operator has begun another history. Servers outside it may have shown the commit to clients.
+    /// The log may lack a commit that has happened, as after an operator has begun another history.
     Never,
 }
 
 impl FinalHistory {
     /// Judges a commit that was sent to the primary of `term` in this cluster.
     pub fn decides(&self, cluster: Uuid, term: Term) -> Finality {
-        if cluster != self.cluster || self.forced_in > Some(term) {
+        if cluster != self.cluster || self.forced_in > Some(term) || self.is_only_copy {
             Finality::Never
         } else if term < self.term || !self.rules.keep(Rule::AnswerInLaterTerm) {
             Finality::Final
@@ -59,8 +61,13 @@ impl Election {
         let shows_marker =
             || self.received().is_some_and(|set| set.last_number(&config.cluster) == Some(term));
         let is_acknowledged = leader.open && (!leader.opens_at_once || shows_marker());
-        let history =
-            FinalHistory { cluster: config.cluster, term, forced_in: config.forced_in(), rules: self.rules };
+        let history = FinalHistory {
+            cluster: config.cluster,
+            term,
+            forced_in: config.forced_in(),
+            is_only_copy: self.has_the_only_data() && self.rules.keep(Rule::OnlyCopyGivesNoAnswer),
+            rules: self.rules,
+        };
         (is_acknowledged || !self.rules.keep(Rule::AnswerAfterMarker)).then_some(history)
     }
 

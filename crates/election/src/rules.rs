@@ -128,6 +128,8 @@ pub enum Rule {
     AnswerAfterMarker,
     /// L9: only the leader of a later term tells the outcome of a commit.
     AnswerInLaterTerm,
+    /// L9: the only voter with data tells the outcome of no commit.
+    OnlyCopyGivesNoAnswer,
 }
 
 impl Rules {

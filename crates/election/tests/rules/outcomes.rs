@@ -17,3 +17,11 @@ fn l9_decides_earlier_terms_of_the_same_history() {
     );
     assert_eq!(history.decides(Uuid::default(), 6), Finality::Never);
 }
+
+#[test]
+fn l9_the_only_voter_with_data_decides_nothing() {
+    for (voters, finality) in [("n1", Finality::Never), ("n1 n2", Finality::Final)] {
+        let history = Node::leader(7, config(1, 1, voters), "n1:1").core.final_history().unwrap();
+        assert_eq!(history.decides(history.cluster, 6), finality, "{voters}");
+    }
+}
