@@ -26,6 +26,8 @@ pub struct OldData {
     pub errant: GtidSet,
     /// The GTIDs that this node has executed on its new data.
     pub known: GtidSet,
+    /// The markers of all terms. They contain no data, and those of failed terms may be in no other log.
+    pub markers: GtidSet,
     /// This node.
     pub node: String,
     /// The operation, such as `rebuild`, for the quarantine directory's name.
@@ -65,7 +67,8 @@ pub async fn quarantine_old_data(
 ) -> Result<Option<PathBuf>, QuarantineError> {
     // A rewind that has failed may have cut its tail from the log all the same. That tail is in quarantine already.
     let meta_dir = old.meta_dir.clone();
-    let saved = old.known.union(&run_blocking(move || Ok(rewound_gtids(&meta_dir))).await?);
+    let rewound = run_blocking(move || Ok(rewound_gtids(&meta_dir))).await?;
+    let saved = old.known.union(&old.markers).union(&rewound);
     // Read the log even if this set is empty: more errant transactions may have followed.
     let wanted = old.errant.subtract(&saved);
     let of = old.clone();
@@ -181,6 +184,7 @@ mod tests {
             meta_dir: root.to_owned(),
             errant: GtidSet::new(),
             known: GtidSet::new(),
+            markers: GtidSet::new(),
             node: "n".to_owned(),
             reason: "rebuild".to_owned(),
             why: String::new(),

@@ -24,6 +24,7 @@ async fn old_data_of(server: &Server, files: &[&str]) -> OldData {
         meta_dir: server.dir.path().to_owned(),
         errant: GtidSet::new(),
         known: server.mysql_client.facts(LONG).await.unwrap().executed,
+        markers: GtidSet::new(),
         node: "n1".to_owned(),
         reason: "rebuild".to_owned(),
         why: "a test".to_owned(),

@@ -1,6 +1,6 @@
 //! W4: a rebuild keeps the old data for a table that only it has, and not for one that the application has removed.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use xenon_api::RebuildOptions;
 use xenon_election::Rejoin;
 use xenon_testkit::{Flavor, LocalCluster};
@@ -36,6 +36,9 @@ async fn rebuild_twice(flavor: Flavor) -> Result<()> {
     story.rejoin(Rejoin::Ask).await?;
     let [stale, donor] = [1, 2].map(|offset| (primary + offset) % 3);
     let run = async |sql: &str| story.run_on(primary, &format!("SET NAMES utf8mb4; USE app; {sql}")).await;
+    if flavor == Flavor::MySql {
+        leave_marker_of_failed_term(&story, stale, primary).await?;
+    }
     story.insert_ids(primary, 0..1).await?;
     run("CREATE TABLE imported LIKE t; DROP TABLE imported; CREATE TABLE named LIKE t").await?;
     for (applied, _) in HISTORY {
@@ -78,6 +81,30 @@ async fn rebuild_twice(flavor: Flavor) -> Result<()> {
     ensure!(job.lines.concat().contains("(app.c, app.imported)"), "{job:#?}");
     ensure!(kept(&story, stale)?.iter().any(|dir| dir.join("app/imported.ibd").exists()), "{job:#?}");
     story.cluster.end()
+}
+
+/// Lets a node lead for one term, whose marker then is in no log but its own.
+async fn leave_marker_of_failed_term(story: &Story, node: usize, primary: usize) -> Result<()> {
+    let cluster = &story.cluster;
+    let before = cluster.status(primary).await?;
+    let term = before.view_id + 1;
+    let own_marker = format!("SET gtid_next = '{}:{term}'", before.cluster.context("the cluster")?);
+    let mut owner = cluster.admin(node).await?;
+    owner.run(&own_marker, HEALS).await?;
+    story.hand_over(primary, node).await?;
+    let leads_again = async || {
+        let statuses = cluster.statuses().await.into_iter().enumerate();
+        let mut open = statuses.filter_map(|(at, status)| Some((at, status.filter(|it| it.takes_writes())?)));
+        let (leader, _) = open.find(|(_, status)| status.view_id >= term)?;
+        if leader != primary {
+            story.hand_over(leader, primary).await.ok()?;
+        }
+        (leader == primary).then_some(())
+    };
+    cluster.wait_until(HEALS, "the primary leads again", leads_again).await?;
+    cluster.wait_all_following(2, HEALS).await?;
+    drop(owner);
+    write_locally(story, node, &format!("{own_marker}; BEGIN; COMMIT")).await
 }
 
 /// Makes a node INVALID, and stops its applier with a conflict, so that it misses what follows.

@@ -29,6 +29,8 @@ pub struct DiscardedTransactions {
     pub errant: GtidSet,
     /// Transactions that are known to exist elsewhere.
     pub known: GtidSet,
+    /// The markers of all terms. They contain no data, and those of failed terms may be in no other log.
+    pub markers: GtidSet,
     /// A label for the quarantine directory's name.
     pub reason: String,
     /// The explanation that is stored in the quarantine.

@@ -389,9 +389,9 @@ impl Rebuild {
         }
         known = journal.accounted_for(&known, cx.server.observed().map(|server| server.server_uuid));
         let record = cx.core.record();
+        let mut markers = GtidSet::new();
         if let Some(config) = record.config.as_ref().filter(|_| record.term > 0) {
-            // The markers of failed terms contain no data.
-            known.insert_range(config.cluster, None, 1, record.term);
+            markers.insert_range(config.cluster, None, 1, record.term);
         }
         let why = match journal.backup {
             Some(_) => format!("This node was restored from {}, which has none of them", self.donor_name()),
@@ -402,6 +402,7 @@ impl Rebuild {
         Some(DiscardedTransactions {
             errant: journal.errant.clone(),
             known,
+            markers,
             reason: journal.word().to_owned(),
             why,
             members: others_with_data(cx).cloned().collect(),

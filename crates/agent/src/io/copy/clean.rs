@@ -20,6 +20,7 @@ pub(crate) struct Dropped {
     pub(crate) errant: GtidSet,
     /// The GTIDs that this node has executed after the rebuild.
     pub(crate) known: GtidSet,
+    pub(crate) markers: GtidSet,
     pub(crate) node: String,
     /// One word that becomes part of the quarantine directory's name.
     pub(crate) reason: String,
@@ -102,6 +103,7 @@ fn old_data(order: &CopyRequest, dropped: &Dropped, swap: Swap) -> OldData {
         meta_dir: dropped.meta_dir.clone(),
         errant: dropped.errant.clone(),
         known: dropped.known.clone(),
+        markers: dropped.markers.clone(),
         node: dropped.node.clone(),
         reason: dropped.reason.clone(),
         why: dropped.why.clone(),

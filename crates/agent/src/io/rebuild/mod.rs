@@ -167,6 +167,7 @@ fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> c
             meta_dir: context.meta_dir().to_owned(),
             errant: dropped.errant.clone(),
             known: dropped.known.clone(),
+            markers: dropped.markers.clone(),
             node: context.me.to_string(),
             reason: dropped.reason.clone(),
             why: dropped.why.clone(),
