@@ -423,8 +423,9 @@ impl Cluster {
                 let primary =
                     Primary { term, acknowledgements, only_while_connected, open: false, marks_later };
                 if *handed_over && mysqld.source.is_some() && mysqld.primary.is_none() {
-                    // T1: replication is stopped after opening.
-                    let source = mysqld.source;
+                    // T1: everything is applied, so the promotion does not wait.
+                    let stops = self.agent_rules.keep(AgentRule::StopReceiverBeforeOpening);
+                    let source = mysqld.source.filter(|_| !stops);
                     mysqld.promote(primary);
                     mysqld.source = source;
                     return None;

@@ -59,6 +59,8 @@ pub enum AgentRule {
     CloseBeforeHandingOver,
     /// T1: writes that pass `read_only` (XA commits, privileged routines) have ended before the final set is read.
     StopWritesThatPassReadOnly,
+    /// T1: a handover's target stops its receiver before it opens.
+    StopReceiverBeforeOpening,
     /// W2: fetched transactions are applied in their original order.
     RescueInOrder,
     /// W1: a rewind removes only transactions that the new leader lacks.

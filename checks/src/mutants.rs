@@ -182,6 +182,12 @@ fn handover_mutants() -> Vec<Run> {
             election_behind_a_handover(),
             "I2",
         ),
+        mutant(
+            "T1 opens with its receiver running",
+            AgentRule::StopReceiverBeforeOpening,
+            election_behind_a_handover(),
+            "T1 order",
+        ),
     ]
 }
 

@@ -66,6 +66,9 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     }
     if cluster.bounds.handovers > 0 {
         properties.push(Property::always("T1 set", |_, state: &State| ordering::target_has_the_set(state)));
+        properties.push(Property::always("T1 order", |_, state: &State| {
+            ordering::primaries_receive_no_later_term(state)
+        }));
         properties.push(Property::always("T1 undone", |_, state: &State| {
             ordering::undone_handovers_leave_it_open(state)
         }));

@@ -20,6 +20,16 @@ fn is_wrongly_closed(node: &Node) -> bool {
     directed_to_be_open && node.leads() && is_open && !node.mysqld.writable && node.quiesce.is_none()
 }
 
+/// T1: no transaction of a later term follows a primary's unacknowledged ones. That term's marker would make the node
+/// recent enough to lead, and the unacknowledged transactions would join the history out of order.
+pub(crate) fn primaries_receive_no_later_term(state: &State) -> bool {
+    state.nodes.iter().all(|node| {
+        let Some(primary) = node.mysqld.primary else { return true };
+        let is_later = |item: &Item| matches!(item, Item::Marker(term) if Term::from(*term) > primary.term);
+        !node.mysqld.log.iter().skip_while(|item| !node.mysqld.waiting.contains(item)).any(is_later)
+    })
+}
+
 /// F2: a node with errant transactions acknowledges to its leader only if the leader has called on its reserves.
 pub(crate) fn errant_do_not_follow(state: &State) -> bool {
     state.nodes.iter().all(|node| {

@@ -86,7 +86,7 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         plan.warnings.push(Code::CommitsStalled.warning(advice));
     }
     let marked = has_marker(server, term, markers);
-    // T1: everything is applied and nothing more can arrive. Stopping replication is slower than all other steps
+    // T1: everything is applied and nothing more can arrive. Stopping the applier is slower than all other steps
     // together, so it follows the opening.
     let is_caught_up = handover.handed_over && server.super_read_only;
     // T1: the marker's syncs would take as long as all the rest.
@@ -98,6 +98,12 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         };
     if !marked && !marks_later && !is_caught_up && !before_the_marker(term, server, seen, plan) {
         return;
+    }
+    // T1: the old primary may follow a later leader while this agent hangs or is cut off.
+    let receives = server.replication.as_ref().is_some_and(|it| it.receiver != ReceiverState::Stopped);
+    if is_caught_up && receives {
+        let why = "the old primary must not relay a later term's transactions to this server";
+        plan.push(Step::StopReceiver, why);
     }
     // An earlier step of this plan may close the server.
     let is_closed = server.super_read_only || plan.has(&Step::CloseWrites);
@@ -119,14 +125,6 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     }
     // The account check can wait, because voters have just logged in.
     let is_deferred = marks_later && (is_closed || seen.clients_first);
-    let receives = server.replication.as_ref().is_some_and(|it| it.receiver != ReceiverState::Stopped);
-    // The marker may wait throughout a partition, after which the old primary follows a later leader.
-    if marks_later && !is_deferred && receives {
-        plan.push(
-            Step::StopReceiver,
-            "the old primary must not relay a later term's transactions to this server",
-        );
-    }
     if !seen.account_checked && !is_deferred {
         let members = seen.members.clone();
         plan.push(Step::EnsureAccount { members }, "replicas log in with it, and the marker waits for them");

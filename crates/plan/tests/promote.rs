@@ -32,11 +32,14 @@ fn t1_a_target_that_may_write_on_has_its_marker_after_the_first_clients() {
     }
     let served = || Seen { opening: Opening::MayPrecedeMarker, ..replica_of("old") };
     for seen in [served(), Seen { account_checked: false, ..served() }] {
-        assert_eq!(names(&role, &seen), ["semi-sync-source-on", "set-variables", "open", "address-up"]);
+        assert_eq!(
+            names(&role, &seen),
+            ["stop-receiver", "semi-sync-source-on", "set-variables", "open", "address-up"]
+        );
     }
     assert_eq!(
-        names(&role, &replica_of("old"))[..3],
-        ["semi-sync-source-on", "allow-own-writes", "write-marker"]
+        names(&role, &replica_of("old"))[..4],
+        ["stop-receiver", "semi-sync-source-on", "allow-own-writes", "write-marker"]
     );
 
     let mut open = Seen { opening: Opening::PrecededMarker, clients_first: true, ..open_primary() };
@@ -44,7 +47,7 @@ fn t1_a_target_that_may_write_on_has_its_marker_after_the_first_clients() {
     (server.executed, server.replication) = (server.executed.subtract(&set("m:5")), Some(replication("old")));
     assert_eq!(names(&role, &open), [""; 0]);
     open.clients_first = false;
-    assert_eq!(names(&role, &open), ["stop-receiver", "write-marker", "stop-replication"]);
+    assert_eq!(names(&role, &open), ["write-marker", "stop-replication"]);
     // Another client made the server writable, so its writes are unacknowledged.
     assert_eq!(names(&role, &Seen { opening: Opening::MayPrecedeMarker, ..open.clone() })[0], "close-writes");
     assert_eq!(names(&role, &Seen { opening: Opening::AfterMarker, ..open })[0], "close-writes");
