@@ -22,7 +22,7 @@ impl Cluster<'_> {
         self.paused_election(survivors.as_ref()).or_else(decision).or_else(|| self.unfit_servers())
     }
 
-    /// Without a leader, `resume` lets only one node campaign (T4), so it has to run on a node that can win.
+    /// Without a leader, `resume` lets only one node campaign (T4), so it should run on a node that can win.
     fn paused_election(&self, survivors: Option<&Survivors>) -> Option<NoPrimary> {
         let best = survivors.and_then(|survivors| survivors.best(None));
         let paused = self.statuses().filter(|status| status.unfit_cause() == Some(Code::Paused));

@@ -3,7 +3,7 @@
 use crate::core::{Election, Out, Role};
 use crate::effect::Delay;
 use crate::event::Timer;
-use crate::group::Rejoin;
+use crate::group::{ConfigId, Rejoin};
 use crate::ids::NodeId;
 
 impl Election {
@@ -27,6 +27,17 @@ impl Election {
             );
         }
         self.set_paused(false, out);
+    }
+
+    /// T4: takes over the end of the pause from a candidate that is behind this node, and so cannot win. Only an operator
+    /// lets a node campaign with a paused config.
+    pub(crate) fn resume_in_place_of(&mut self, candidate: &NodeId, config: ConfigId, out: &mut Out) {
+        if self.is_paused() && self.config().is_some_and(|mine| mine.id == config) {
+            self.resumed_here = true;
+            out.warning(format!(
+                "an operator has ended the pause on {candidate}, which is behind this node, so this node may campaign"
+            ));
+        }
     }
 
     fn set_paused(&mut self, paused: bool, out: &mut Out) {

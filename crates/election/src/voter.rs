@@ -241,7 +241,12 @@ impl Election {
                 // candidate that is recent enough gets the vote.
                 Ok(mine) => match self.vote_refusal(&from, self.record.term, config) {
                     Some(refusal) => self.deny(&from, refusal, out),
-                    None => self.decide_vote(&from, &theirs, mine, out),
+                    None => {
+                        if !self.is_recent_enough(&theirs, mine) {
+                            self.resume_in_place_of(&from, config, out);
+                        }
+                        self.decide_vote(&from, &theirs, mine, out);
+                    }
                 },
                 Err(reason) => self.deny(&from, Refusal::Unreadable { reason: reason.clone() }, out),
             }

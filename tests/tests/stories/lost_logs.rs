@@ -212,9 +212,9 @@ async fn nightly_a_mariadb_primary_that_is_rolled_back_in_a_pause_is_replaced() 
     cluster.start_agent(old)?;
     story.wait_for_status(old, "the loss is noticed", |status| status.possible_loss.is_some()).await?;
 
-    let resumed = async || {
-        story.xenoncli((old + 1) % 3, &["cluster", "resume"]).await.ok()?.status.success().then_some(())
-    };
+    // The pause ends on the node that cannot win (T4).
+    let resumed =
+        async || story.xenoncli(old, &["cluster", "resume"]).await.ok()?.status.success().then_some(());
     cluster.wait_until(HEALS, "the pause ends", resumed).await?;
     let new = cluster.wait_for_leader(OUTAGE_TIMEOUT).await?.value;
     ensure!(new != old, "the rolled-back node leads");

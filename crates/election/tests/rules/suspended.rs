@@ -126,6 +126,31 @@ fn t4_a_pause_without_a_leader_is_ended_on_one_node_and_then_for_all() {
 }
 
 #[test]
+fn t4_a_voter_campaigns_in_place_of_a_resumed_node_that_is_behind() {
+    let config = GroupConfig { paused: true, ..three() };
+    let paused = || {
+        let mut node = Node::start("n1", record(1, None, Some(config.clone())), "n2:1-2");
+        node.observe("n2:1-2").fire(Timer::LeaderFresh);
+        node
+    };
+    let mut node = paused();
+    node.vote("n3", 2, &config, "n2:1").frozen("n2:1-2");
+    node.hear("n3", Message::TimeoutNow { term: 2, after: None }).did("freeze");
+
+    // The operator's choice stands if that node can win.
+    let mut node = paused();
+    node.vote("n3", 2, &config, "n2:1-2").frozen("n2:1-2").did("→ n3 VoteReply 2: yes");
+    assert!(node.core.is_paused());
+
+    // A later config may have no pause, so its candidate shows nothing about an operator.
+    let mut later = three();
+    later.id.version += 1;
+    let mut node = paused();
+    node.vote("n3", 2, &later, "n2:1").frozen("n2:1-2");
+    assert!(node.core.is_paused());
+}
+
+#[test]
 fn t4_local_resume_lasts_until_leader_serves() {
     let config = GroupConfig { paused: true, ..three() };
     let mut node = Node::start("n1", record(1, None, Some(config)), "n2:1");
