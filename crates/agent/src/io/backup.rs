@@ -6,6 +6,7 @@ use super::copy::{self, BackupEnd, BackupProgressReport};
 use super::store::upload;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 use xenon_api::EventKind;
 use xenon_backup::{BackupOrigin, StreamSettings};
@@ -16,6 +17,7 @@ use xenon_plan::HostError;
 /// The state file in `raft.meta-datadir`.
 const NOTE: &str = "backup.running";
 const NOTE_BYTES_MAX: u64 = 8192;
+const XA_RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Backup {
@@ -76,6 +78,13 @@ async fn run_backup(context: Arc<Context>, order: BackupRequest, cancelled: watc
     report(BackupOutcome::Checked(checked)).await;
     if !may {
         return;
+    }
+    // A backup before a repair is worth having, even with undecided branches.
+    if order.origin.cluster.is_some()
+        && let Err(error) = context.mysql_client.recover_xa_for_copy(XA_RECOVERY_TIMEOUT).await
+    {
+        let text = format!("the backup's prepared XA transactions may not match its position: {error}");
+        context.events.push(EventKind::Warning, text);
     }
     let take = |progress_tx| async {
         if to_store {

@@ -5,6 +5,7 @@
 //! never logged holds locks. The binary log is what the other nodes have, so the agent makes InnoDB match it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use tokio::sync::Mutex;
@@ -14,8 +15,9 @@ use xenon_mysqld::{DiskError, LoggedPrepare, XaRepair, XaRepairs, XaState};
 use xenon_plan::SqlError;
 
 use super::Control;
+use crate::MysqlClient;
 use crate::client_activity::xid_of;
-use crate::link::{Link, Purpose, text};
+use crate::link::{Link, Purpose, text, until};
 
 pub(super) const WHAT: &str =
     "recovering XA transactions after a crash (if this keeps failing, run xenoncli rebuild)";
@@ -126,6 +128,20 @@ impl XaRecovery {
             tracing::warn!(%error, "cannot check XA transactions against the binary log; if clients use XA and mysqld has crashed, rebuild this node");
             Scanned::default()
         }))
+    }
+}
+
+impl MysqlClient {
+    /// Recovers the XA branches of a MariaDB server that has neither replicated nor opened since it started. Call this
+    /// before a copy, which lacks the binary log that the recovery needs.
+    pub async fn recover_xa_for_copy(&self, deadline: Duration) -> Result<(), SqlError> {
+        let until = until(deadline);
+        let mut link = self.open(Purpose::Reading, until).await?;
+        // Other servers need no recovery, and a waiting commit may occupy their control connection.
+        if link.dialect().is_mariadb() && matches!(read_state(&mut link, until).await?, Some((_, false))) {
+            self.control(deadline).await?.recover_xa(until).await?;
+        }
+        Ok(())
     }
 }
 

@@ -266,6 +266,10 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
     {
         return context.answer(caller, refusal).await;
     }
+    if let Err(error) = context.mysql_client.recover_xa_for_copy(STATEMENT_TIMEOUT).await {
+        let refusal = Reply::refused(error.to_string(), "try again, or name another donor");
+        return context.answer(caller, refusal).await;
+    }
     let checked = if streams {
         let places = context.backup_tool_paths();
         copy::describe_for_streams(&context.mysql_client, &data_dir, &places, &context.tool_failure, facts)
