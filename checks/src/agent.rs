@@ -423,9 +423,8 @@ impl Cluster {
                 let primary =
                     Primary { term, acknowledgements, only_while_connected, open: false, marks_later };
                 if *handed_over && mysqld.source.is_some() && mysqld.primary.is_none() {
-                    // T1: everything is applied, so the promotion does not wait.
-                    let stops = self.agent_rules.keep(AgentRule::StopReceiverBeforeOpening);
-                    let source = mysqld.source.filter(|_| !stops);
+                    // T1: the receiver runs until the server opens, at the latest.
+                    let source = mysqld.source;
                     mysqld.promote(primary);
                     mysqld.source = source;
                     return None;

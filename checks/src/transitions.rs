@@ -429,7 +429,9 @@ impl Cluster {
                 let term = primary.term;
                 // M6: the agent withholds the opening, and ends the promotion with the marker.
                 node.mysqld.writable = !node.core.is_closed_by_import();
-                node.mysqld.source = None;
+                if self.agent_rules.keep(AgentRule::StopReceiverBeforeOpening) {
+                    node.mysqld.source = None;
+                }
                 node.address = true;
                 // T1: a server that opens before its marker has not had the marker acknowledged.
                 if !node.core.opens_at_once() {
