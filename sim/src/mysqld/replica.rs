@@ -235,6 +235,13 @@ impl World {
             self.log_event(at, "mysqld", || format!("cannot apply {}: duplicate entry", tx.gtid));
             return self.wake_operation(at);
         }
+        if !tx.is_empty() && server.forgotten.iter().any(|forgotten| forgotten.gtid == tx.gtid) {
+            // A reset of the binary log leaves the rows in the tables.
+            (server.applier, server.applying) = (false, false);
+            server.applier_error = "error 1062: Duplicate entry";
+            self.log_event(at, "mysqld", || format!("cannot apply {} a second time", tx.gtid));
+            return self.wake_operation(at);
+        }
         if server.refuses(&tx.gtid) {
             server.stop_out_of_order();
             self.log_event(at, "mysqld", || format!("cannot apply {}: its binlog is further", tx.gtid));
