@@ -1,7 +1,7 @@
 //! Transactions across crashes of real clusters. The router's own tests have the cases that need only one server.
 
 use crate::encrypted_logs::{encrypted_mariadb_with, encrypted_mysql};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use futures_util::future::try_join_all;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -82,7 +82,10 @@ async fn work(
     let work = [Work::Text, Work::Prepared, Work::AutocommitInsert, Work::InsertInTransaction][client % 4];
     let mut conn = connect(cluster, &cluster.node(port)?.clients(), false).await?;
     while !is_over.get() {
-        match timeout(HEALS, work.run(&mut conn, client)).await? {
+        let Ok(result) = timeout(HEALS, work.run(&mut conn, client)).await else {
+            bail!("client {client}, {work:?}: no answer\n{}", cluster.diagnostics().await);
+        };
+        match result {
             Ok(()) => commits.set(commits.get() + 1),
             Err(mysql_async::Error::Server(error))
                 if error.code == 1213 && work == Work::InsertInTransaction => {}
@@ -118,6 +121,10 @@ async fn crash_under_load(cluster: LocalCluster, targets: &[FaultTarget]) -> Res
             // The last node leads if it was the most recent one, and does not hand over to nodes that have just crashed.
             let may_be_lost = async || {
                 let primary = cluster.followed_by(port).await?;
+                // S3: a node that was just rewound or rebuilt cannot replace a lost host in an election.
+                for status in cluster.statuses().await {
+                    status.filter(|status| status.possible_loss.is_none())?;
+                }
                 let is_needed = primary == port && *target == FaultTarget::Both;
                 if is_needed {
                     story.hand_over(port, 0).await.ok()?;
