@@ -186,7 +186,10 @@ impl PositionFile {
         let previous = match local.server() {
             Some(previous) if self.is_observed => previous,
             // The server may have gone through crash recovery since the position was recorded.
-            _ => return !is_executed(&last.settled, state),
+            _ => {
+                let is_emptied = state.executed.is_empty() && !last.executed.is_empty();
+                return is_emptied || !is_executed(&last.settled, state);
+            }
         };
         // A reset replica keeps its position, and forgets the earlier primaries. Elections would find it incomparable.
         let is_reset =
