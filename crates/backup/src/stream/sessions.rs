@@ -59,6 +59,11 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// Even the shortest statement has an age of 1 if the clock has passed a whole second meanwhile.
+    pub(super) fn has_run_for_a_second(&self) -> bool {
+        self.seconds > 1
+    }
+
     fn waits_for_tool(&self) -> bool {
         self.owner != Owner::Tool && matches!(self.wait, Wait::GlobalLock | Wait::Flush)
     }

@@ -57,6 +57,7 @@ impl StallGuard {
     /// Replaces the tool's failure by its cause, if that lies with the donor's clients.
     pub(super) fn explain(&self, error: StreamError) -> StreamError {
         let seen = self.seen.borrow().clone();
+        let has_long_statement = seen.longest_statement.as_ref().is_some_and(Session::has_run_for_a_second);
         let blocker = seen.longest_statement.map(|session| {
             format!(
                 "the statement of session {} ({}, {} s so far)",
@@ -65,7 +66,9 @@ impl StallGuard {
         });
         match (error, blocker) {
             (_, blocker) if seen.has_given_way => StreamError::GaveWay { blocker },
-            (StreamError::Hangs { .. }, Some(blocker)) => StreamError::NoLock { blocker },
+            (StreamError::Hangs { .. }, Some(blocker)) if has_long_statement => {
+                StreamError::NoLock { blocker }
+            }
             (error, _) => error,
         }
     }
