@@ -16,6 +16,8 @@ use crate::link::{Link, Purpose};
 use crate::process_list::{Owners, sessions};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// The time in which the server reads the last statement of a closed connection, or notices that there is none.
+const READ_TIME: Duration = Duration::from_millis(100);
 
 /// The open and the abandoned connections of one client.
 pub(crate) struct Abandoned {
@@ -112,6 +114,7 @@ impl Abandoned {
     pub(crate) async fn kill_all(&self, link: &mut Link, until: Instant) -> Result<(), SqlError> {
         let what = "killing abandoned statements";
         let started = Instant::now();
+        let read_by = started + READ_TIME.min(until.saturating_duration_since(started) / 2);
         let mut owners: Option<Owners> = None;
         loop {
             let ids = self.abandoned_threads();
@@ -134,17 +137,19 @@ impl Abandoned {
                     self.forget(id);
                     continue;
                 }
-                if !session.is_killed() {
+                let changes = purpose == Purpose::Changing;
+                let may_be_unread = changes && !session.shows_statement() && Instant::now() < read_by;
+                if !session.is_killed() && !session.is_starting_replica() && !may_be_unread {
                     session.end(link, what, until).await?;
                 }
-                wait_for_any |= purpose == Purpose::Changing;
+                wait_for_any |= changes;
             }
             if !wait_for_any {
                 return Ok(());
             }
             if Instant::now() + POLL_INTERVAL >= until {
                 let after_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
-                let what = format!("{what}: the sessions are still running after KILL");
+                let what = format!("{what}: the sessions are still running");
                 return Err(SqlError::Timeout { what, after_ms });
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -170,7 +175,8 @@ pub(crate) async fn kill_predecessors(link: &mut Link, token: &str, until: Insta
         if theirs.is_empty() {
             return Ok(());
         }
-        for session in theirs.iter().filter(|session| !session.is_killed()) {
+        for session in theirs.iter().filter(|session| !session.is_killed() && !session.is_starting_replica())
+        {
             session.end(link, what, until).await?;
         }
         if Instant::now() + POLL_INTERVAL >= until {

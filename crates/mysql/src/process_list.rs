@@ -61,6 +61,21 @@ impl Session {
         self.command.eq_ignore_ascii_case("Killed")
     }
 
+    /// V3: returns whether the session runs a `START REPLICA` that must end by itself.
+    ///
+    /// After KILL, that statement returns before its new thread shows as running. A `STOP REPLICA` in between finds nothing
+    /// to stop (seen on 8.0.33). KILL is of use only while the statement waits for a table or a backup's lock.
+    pub(crate) fn is_starting_replica(&self) -> bool {
+        let statement = token_in(&self.statement).map_or(self.statement.as_str(), |(_, rest)| rest);
+        let starts = ["START REPLICA", "START SLAVE"].iter().any(|start| statement.starts_with(start));
+        let waits_for_lock = self.state.starts_with("Waiting for") && self.state.ends_with("lock");
+        starts && !waits_for_lock
+    }
+
+    pub(crate) fn shows_statement(&self) -> bool {
+        !self.statement.is_empty()
+    }
+
     pub(crate) fn is_harmless(&self) -> bool {
         let state = self.state.to_ascii_lowercase();
         // MariaDB shows "Commit" for a commit that is queued behind another.
@@ -125,9 +140,9 @@ pub(crate) async fn sessions(link: &mut Link, what: &str, until: Instant) -> Res
         .collect())
 }
 
-/// Extracts the client token from the comment that [`Link::query`] puts before a statement.
-fn token_in(statement: &str) -> Option<&str> {
-    statement.strip_prefix("/*")?.strip_prefix(PROGRAM)?.trim_start().split_once("*/").map(|(token, _)| token)
+/// Returns the client token from the comment that [`Link::query`] puts before a statement, and that statement.
+fn token_in(statement: &str) -> Option<(&str, &str)> {
+    statement.strip_prefix("/*")?.strip_prefix(PROGRAM)?.trim_start().split_once("*/ ")
 }
 
 /// Identifies the sessions of agents by their connection attributes, or on MariaDB by a statement comment.
@@ -149,7 +164,7 @@ impl Owners {
         let mut owners = Self { programs: HashSet::new(), tokens: HashMap::new(), usable: false };
         if link.dialect().is_mariadb() {
             for session in sessions(link, what, until).await? {
-                if let Some(token) = token_in(&session.statement) {
+                if let Some((token, _)) = token_in(&session.statement) {
                     owners.programs.insert(session.id);
                     owners.tokens.insert(session.id, token.to_owned());
                 }

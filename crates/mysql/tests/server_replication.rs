@@ -204,8 +204,9 @@ async fn abandoned_start_never_undoes_freeze() {
         pair.source.sql(&write).await;
         tokio::time::sleep(Duration::from_millis(30)).await;
         let later = mysql_client.observe(LONG).await.unwrap();
-        let stopped = later.replication.as_ref().unwrap().receiver == ReceiverState::Stopped;
-        assert!(stopped && later.received() == frozen.received(), "round {round}, {outcome:?}");
+        let receiver = later.replication.as_ref().unwrap().receiver;
+        assert_eq!(receiver, ReceiverState::Stopped, "round {round}, {outcome:?}");
+        assert_eq!(later.received(), frozen.received(), "round {round}, {outcome:?}");
     }
 }
 
@@ -242,6 +243,9 @@ async fn stuck_abandoned_start_blocks_changes() {
     println!("observed meanwhile: {:?}", mysql_client.observe(Duration::from_millis(500)).await.map(|_| ()));
 
     let mut releasing = pair.replica.client().await;
+    // A killed START would return before its thread runs, and the STOP of the freeze could miss that thread.
+    let commands = "SELECT COMMAND FROM information_schema.PROCESSLIST WHERE INFO LIKE 'START %'";
+    assert_eq!(releasing.query::<String, _>(commands).await.unwrap(), ["Query"]);
     // Fencing does not wait for the stuck statement.
     mysql_client.go_offline_early(LONG).await;
     assert_eq!(releasing.query_first("SELECT @@global.offline_mode").await.unwrap(), Some(1_u8));

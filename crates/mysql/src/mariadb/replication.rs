@@ -254,7 +254,8 @@ impl Control {
         match link.run(what, "START SLAVE IO_THREAD", until).await {
             // The saved position names a file that is not in the index, as after a change of `relay_log` (seen on 10.11).
             Err(error) if error.is_code(CHANNEL_NOT_INITIALIZED) && !applier_runs => {
-                link.run(what, "RESET SLAVE; START SLAVE IO_THREAD", until).await
+                link.run(what, "RESET SLAVE", until).await?;
+                link.run(what, "START SLAVE IO_THREAD", until).await
             }
             result => result,
         }
