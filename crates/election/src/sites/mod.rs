@@ -186,6 +186,10 @@ impl Election {
 
     /// Returns whether a learner's site lets it vote. Before the config has sites, the members' own files decide.
     pub(crate) fn may_vote_in_its_site(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> bool {
+        // G2.3: the site's first vote goes to a server that the leader can hand over to.
+        if config.priority(id) == 0 && self.awaits_successor(config) {
+            return false;
+        }
         let Some(wish) = self.wish_of(leader, id) else { return !config.is_remote(id) };
         if config.sites.is_some() {
             return wish.knows_sites && !config.is_remote(id);

@@ -39,6 +39,11 @@ impl GroupConfig {
         self.data_voters().filter(|id| self.site_of(id) == self.active_site()).count()
     }
 
+    /// Returns whether the active site has a voter with data and a priority above 0.
+    fn has_active_candidate(&self) -> bool {
+        self.data_voters().any(|id| !self.is_remote(id) && self.priority(id) > 0)
+    }
+
     /// Returns whether the active site can do without the other voters. Only an operator's move accepts a single one.
     fn has_enough_active_voters(&self) -> bool {
         let servers = self.active_site().map_or(0, |site| self.servers_of(site).count());
@@ -260,7 +265,16 @@ impl Election {
         let site = config.active_site().unwrap_or_default();
         let mut learners =
             config.servers_of(site).filter(|id| config.standing(id) == Some(Standing::Joining));
-        learners.any(|id| self.has_applied_history(leader, id))
+        learners
+            .any(|id| self.has_applied_history(leader, id) && self.may_vote_in_its_site(leader, config, id))
+    }
+
+    /// Returns whether this leader must leave its site, and only learners of the active site have a priority above 0.
+    pub(crate) fn awaits_successor(&self, config: &GroupConfig) -> bool {
+        let site = config.active_site().unwrap_or_default();
+        config.is_remote(&self.id)
+            && !config.has_active_candidate()
+            && config.servers_of(site).any(|id| config.priority(id) > 0)
     }
 
     /// Returns the next change of a move, after all learners that may get a vote have one. C10 may put a replacement first.
@@ -297,7 +311,7 @@ impl Election {
 
     /// Returns whether this leader is outside the active site, and that site is ready to lead.
     fn must_hand_over_to_site(&self, leader: &Leader, config: &GroupConfig) -> bool {
-        if !config.is_remote(&self.id) {
+        if !config.is_remote(&self.id) || self.awaits_successor(config) {
             return false;
         }
         // A site of one server never has a majority beside this leader.
@@ -346,6 +360,11 @@ impl Election {
             self.voter_to_stand_by(leader, config).filter(|id| self.commits_depend_on(leader, config, id));
         Some(if self.is_paused() {
             "the end of the pause".to_owned()
+        } else if config.is_remote(&self.id)
+            && config.active_site_has_majority()
+            && !config.has_active_candidate()
+        {
+            format!("a voter of site {site} with a priority above 0 (xenoncli cluster set NODE --priority 1)")
         } else if self.must_hand_over_to_site(leader, config) {
             format!("a handover to a voter of site {site}")
         } else if !silent.is_empty() {
