@@ -7,8 +7,8 @@ use crate::runs::{
     alone, alone_with_a_tail, crash_behind_a_backlog, cutover, election_behind_a_handover, exchange_begins,
     exchange_ends, extra_voter_leads, five_after_relay_log_loss, fourth_that_waits_for_one, lost_site,
     lost_volume_beside_a_stale_leader, moving, pair_across_sites, promoted_site, renamed_relay_log,
-    replaced_volume, reset_primary, restored, revert, rewound_too_far, self_forming, survivor_without_rows,
-    three_left_of_seven, two_empty_servers, two_lost_volumes,
+    replaced_volume, reset_primary, restored, revert, rewound_too_far, self_forming, silent_voter_leaves,
+    survivor_without_rows, three_left_of_seven, two_empty_servers, two_lost_volumes,
 };
 use crate::search::Run;
 use crate::sites::WEST;
@@ -137,6 +137,7 @@ fn leadership_mutants() -> Vec<Run> {
         ),
         mutant("L4 W falls at once", Rule::LargerW, four(), "I2"),
         mutant("L4 W falls before strays have stopped", Rule::WaitForNonVoters, four(), "I2"),
+        mutant("L4 W falls at once for a silent voter", Rule::CoverSilentVoter, silent_voter_leaves(), "I2"),
         mutant(
             "L4 a fourth votes, and W is 1",
             Rule::VotersWithinWait,

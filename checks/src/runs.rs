@@ -181,6 +181,17 @@ fn change_behind_a_handover() -> Cluster {
     closed.beats(2).changes(&[Change::Remove(2)]).once().only_candidates(&[1]).only_links(&[(0, 1), (1, 0)])
 }
 
+/// L4: a write waits for two replicas. Only n4 acknowledges it, and then falls silent and loses its vote.
+pub(crate) fn silent_voter_leaves() -> Cluster {
+    let beat = Action::Beat(0);
+    let acknowledged = vec![Action::Write(0), Action::Receive(3), Action::Crash(3)];
+    let silent = vec![beat.clone(), beat.clone(), beat, Action::ChangeConfig(0, Change::Remove(3))];
+    let links = [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)];
+    let four = Cluster::of_voters(4).writes(1).crashes(1).beats(4).changes(&[Change::Remove(3)]).once();
+    let four = four.only_links(&links).only_candidates(&[1]);
+    four.after_delivering([acknowledged, silent].concat()).then(vec![Action::Observe(0)])
+}
+
 /// One voter and one idle member.
 pub(crate) fn alone() -> Cluster {
     Cluster::of_voters(1).with_node(Some(Standing::Idle)).writes(2).once()
@@ -401,6 +412,7 @@ fn usual() -> Vec<Named> {
             three().beats(2).changes(&[Change::RemoveBoth(2, 1)]).once().only_candidates(&[1]),
         ),
         ("a voter leaves and comes back", three().beats(1).changes(out_and_in).once().only_candidates(&[1])),
+        ("a silent voter leaves", silent_voter_leaves()),
         ("a server crashes", three().writes(2).crashes(1)),
         ("replicas are flushed", three().writes(1).flushes(2).once().only_candidates(&[1])),
         ("an errant node", crashed(1).beats(3)),

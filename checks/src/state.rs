@@ -205,6 +205,7 @@ impl State {
                 waits_for: None,
                 extra_acknowledgements: 0,
                 waiting_commits: u32::try_from(mysqld.awaited().len()).unwrap_or(u32::MAX),
+                under_way: Some(mysqld.received().subtract(&mysqld.executed())),
                 lost_rows: (mysqld.has_lost_gtids || !mysqld.rowless.is_empty())
                     .then(|| "the host lost power".to_owned()),
                 ..ServerView::default()

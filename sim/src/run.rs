@@ -73,7 +73,7 @@ impl Subject {
 }
 
 /// Rules of the election core that a mutant may break.
-const RULES: [(&str, Rule); 34] = [
+const RULES: [(&str, Rule); 35] = [
     ("freeze-before-standing", Rule::FreezeBeforeCampaign),
     ("votes-of-this-term", Rule::VotesOfThisTerm),
     ("one-vote-a-term", Rule::OneVoteATerm),
@@ -85,6 +85,7 @@ const RULES: [(&str, Rule); 34] = [
     ("only-voters-vote", Rule::OnlyVotersVote),
     ("larger-w", Rule::LargerW),
     ("wait-for-strays", Rule::WaitForNonVoters),
+    ("cover-silent-voter", Rule::CoverSilentVoter),
     ("only-voters-acknowledge", Rule::OnlyVotersAcknowledge),
     ("errant-do-not-follow", Rule::ErrantDoNotFollow),
     ("catch-up-first", Rule::CatchUpFirst),

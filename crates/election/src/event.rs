@@ -266,8 +266,12 @@ pub struct ServerView {
     pub acknowledging: bool,
     /// Replicas that acknowledge to it.
     pub acknowledging_clients: u32,
+    /// L4: the agent has ended a former voter's session, and that server has not had the time to connect again.
+    pub awaits_reconnect: bool,
     /// Commits that wait for an acknowledgement now.
     pub waiting_commits: u32,
+    /// L4: the commits in progress that `received` lacks, read after `acknowledging_clients`; `None` = not known.
+    pub under_way: Option<GtidSet>,
     /// L4: the number of members that its commits wait for; `None` where that cannot be set.
     pub waits_for: Option<u32>,
     /// L4: the further acknowledgements that its commits wait for because of non-members, which may have left since.

@@ -89,6 +89,8 @@ pub(crate) struct NonVoterAcks {
     pub(crate) unreplicated: GtidSet,
     /// One of those nodes does not answer.
     pub(crate) silent: bool,
+    /// The commits in progress two observations later, if known. A silent node can have acknowledged no later one.
+    pub(crate) under_way: Option<Position>,
 }
 
 /// The leader's view of another member.

@@ -17,6 +17,7 @@ mod fitness;
 mod follower;
 mod forced;
 mod formation;
+mod former_voters;
 mod group;
 mod handover;
 mod ids;

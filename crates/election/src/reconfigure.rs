@@ -4,11 +4,12 @@ use crate::core::{Election, Out, Role};
 use crate::effect::{Note, Refused};
 use crate::group::{GroupConfig, MEMBERS_MAX, Member, Standing};
 use crate::ids::NodeId;
-use crate::leader::{CarriedOver, Leader, NonVoterAcks};
+use crate::leader::{CarriedOver, Leader};
 use crate::message::{Message, Wish};
 use crate::position::Position;
 use crate::rules::Rule;
 use crate::semi_sync::Wait;
+use xenon_gtid::GtidSet;
 
 /// The next config that a leader makes by itself.
 pub(crate) struct Change {
@@ -210,35 +211,6 @@ impl Election {
         config.regular_voters().filter(|id| **id == self.id || has(id)).count() >= needed
     }
 
-    /// Returns whether a non-voter may still acknowledge commits. That would count towards W, the required number of
-    /// acknowledgements, without protecting the commit in an election. W must not fall until it stops.
-    pub(crate) fn non_voters_acknowledge(&self, leader: &Leader) -> bool {
-        let (Some(config), Some(server)) = (self.config(), self.local.server.as_ref()) else { return true };
-        let strays = leader.peers.iter().any(|(id, peer)| {
-            !self.may_acknowledge(config, id)
-                && leader.hears(id)
-                && (peer.report.acknowledging || peer.config != config.id)
-        });
-        // For unreachable members, rely on the server's client count. It may count a reconnected replica twice for a
-        // long time (seen on 9.7.4), which errs on the safe side.
-        let silent =
-            config.members.keys().any(|id| self.has_just_stopped_counting(config, id) && !leader.hears(id));
-        let known = leader
-            .peers
-            .iter()
-            .filter(|(id, peer)| {
-                self.may_acknowledge(config, id) && leader.hears(id) && peer.report.acknowledging
-            })
-            .count();
-        strays || silent && server.acknowledging_clients as usize > known
-    }
-
-    /// Returns whether another member may have acknowledged commits until the last change.
-    fn has_just_stopped_counting(&self, config: &GroupConfig, id: &NodeId) -> bool {
-        let is_extra_server = config.is_extra_voter(id) && !config.is_witness(id);
-        *id != self.id && (config.standing(id) == Some(Standing::Leaving) || is_extra_server)
-    }
-
     pub(crate) fn change_config(&mut self, mut next: GroupConfig, what: &str, out: &mut Out) {
         let Some(current) = self.record.config.clone() else { return };
         if let Err(apart) = next.check_follows(&current)
@@ -304,17 +276,21 @@ impl Election {
         if leader.previous_acknowledgements.is_some() {
             let strays = self.rules.keep(Rule::WaitForNonVoters) && self.non_voters_acknowledge(leader);
             let had = (votes_were_lost && !strays).then(|| self.collect_non_voter_acks(leader));
+            let before = leader.non_voter_acks.clone().filter(|_| !strays);
+            let mut had = match (before, had) {
+                // Commits may be waiting for the lower W, so they would never come to rest.
+                (Some(before), Some(had)) if before.silent && !had.silent => Some(had),
+                (Some(mut before), Some(had)) => {
+                    before.unreplicated.union_with(&had.unreplicated);
+                    Some(before)
+                }
+                (before, had) => before.or(had),
+            };
+            if let Some(had) = &mut had {
+                self.note_commits_under_way(had);
+            }
             if let Role::Leader(leader) = &mut self.role {
-                let before = leader.non_voter_acks.take().filter(|_| !strays);
-                leader.non_voter_acks = match (before, had) {
-                    // Commits may be waiting for the lower W, so they would never come to rest.
-                    (Some(before), Some(had)) if before.silent && !had.silent => Some(had),
-                    (Some(mut before), Some(had)) => {
-                        before.unreplicated.union_with(&had.unreplicated);
-                        Some(before)
-                    }
-                    (before, had) => before.or(had),
-                };
+                leader.non_voter_acks = had;
             }
             let Role::Leader(leader) = &self.role else { return };
             if strays || votes_were_lost && !self.may_lower_wait(leader) {
@@ -347,52 +323,6 @@ impl Election {
         }
         self.change_config(next, &what, out);
         self.notify_removed(&removed, out);
-    }
-
-    /// Collects the transactions of non-voters that have stopped acknowledging.
-    fn collect_non_voter_acks(&self, leader: &Leader) -> NonVoterAcks {
-        let Some(config) = self.config() else { return NonVoterAcks::default() };
-        let mut had = NonVoterAcks { observation: self.observations, ..NonVoterAcks::default() };
-        for (id, member) in &config.members {
-            let has_stopped = self.has_just_stopped_counting(config, id);
-            if !has_stopped && member.standing != Standing::Idle {
-                continue;
-            }
-            let position = leader.peers.get(id).and_then(|peer| peer.report.position.as_ref());
-            match position.filter(|_| leader.hears(id)) {
-                Some(position) => {
-                    had.data.union_with(&position.data);
-                    had.unreplicated.union_with(&position.errant);
-                    had.unreplicated.union_with(&position.harmless);
-                }
-                None => had.silent |= has_stopped,
-            }
-        }
-        had
-    }
-
-    /// L4: returns whether W may fall. The server then recounts old acknowledgements (seen on 9.7.4), so a majority of
-    /// voters must have everything that former voters had. If a former voter is unreachable, no commit may be waiting.
-    /// Other servers' transactions that never waited here are excluded, because a voter may never get them.
-    fn may_lower_wait(&self, leader: &Leader) -> bool {
-        let (Some(config), Some(server), Some(had)) =
-            (self.config(), &self.local.server, &leader.non_voter_acks)
-        else {
-            return false;
-        };
-        let at_rest = self.observations >= had.observation + 2 && server.waiting_commits == 0;
-        // A former voter can report another member's FLUSH without ever calling it harmless.
-        let never_here =
-            if at_rest { had.data.subtract(&server.received) } else { xenon_gtid::GtidSet::new() };
-        let wanted =
-            had.data.subtract(&had.unreplicated.union(&never_here).without_uuid(&server.server_uuid));
-        let has = |id: &NodeId| {
-            let position = leader.peers.get(id).and_then(|peer| peer.report.position.as_ref());
-            position.is_some_and(|position| position.data.contains_set(&wanted))
-        };
-        // The leader counts as a holder, because the transactions came from its binlog.
-        let holders = config.regular_voters().filter(|id| **id == self.id || has(id)).count();
-        holders >= config.regular_majority() && (!had.silent || at_rest)
     }
 
     /// C5: records durably that every majority, in this config or an older one, includes this leader. Other nodes'
@@ -587,7 +517,7 @@ impl Election {
             return false;
         };
         let Some(theirs) = &peer.report.position else { return false };
-        let mine = Position::of(&server.received, &config.cluster, &xenon_gtid::GtidSet::new());
+        let mine = Position::of(&server.received, &config.cluster, &GtidSet::new());
         let behind = theirs.lacks(&mine).count();
         // T1: after a handover, the log continues behind the previous term's marker.
         let first_term = self.record.term - u64::from(leader.opens_at_once);

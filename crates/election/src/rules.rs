@@ -34,6 +34,8 @@ pub enum Rule {
     LargerW,
     /// L4: W is not lowered until former voters have stopped acknowledging.
     WaitForNonVoters,
+    /// L4: W is not lowered until the voters have the commits that a silent former voter may have acknowledged.
+    CoverSilentVoter,
     /// L4: no more voters than the server's commits can wait for.
     VotersWithinWait,
     /// L4: only voters acknowledge.

@@ -13,6 +13,7 @@ use xenon_plan::observation::{
 };
 
 use crate::link::{Link, Rows, named, redacted, text};
+use crate::semi_sync_replicas::under_way;
 use crate::{heartbeats, lag, mariadb};
 
 pub(crate) const WHAT: &str = "observing mysqld";
@@ -75,7 +76,7 @@ fn semi_sync_names(rows: Option<&Rows>) -> Vec<String> {
 }
 
 /// Builds the batch. The executed set is read last, so that it includes the purged set, and so that a transaction
-/// applied in between is not missed.
+/// applied in between is not missed. The commits in progress are read after the count of semi-sync replicas (L4).
 fn statements(dialect: &Dialect, semi_sync: &[String], short: bool) -> String {
     let keywords = dialect.keywords();
     let semi_sync = if semi_sync.is_empty() {
@@ -93,7 +94,7 @@ fn statements(dialect: &Dialect, semi_sync: &[String], short: bool) -> String {
          @@global.offline_mode, @@global.relay_log_recovery, @@global.sync_binlog, \
          @@global.innodb_flush_log_at_trx_commit, @@global.sync_relay_log, @@global.{} AS skip, @@global.{} AS exec_mode, \
          @@global.binlog_format; {semi_sync}; \
-         {STATES}{binlog}",
+         {STATES}; SELECT @@global.gtid_owned{binlog}",
         keywords.replica,
         keywords.log_replica_updates,
         dialect.variable("replica_skip_errors"),
@@ -105,7 +106,8 @@ fn statements(dialect: &Dialect, semi_sync: &[String], short: bool) -> String {
 fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
     let mut sets = sets.into_iter();
     let mut next = || sets.next().unwrap_or_default();
-    let (replication, server, variables, status, binlog) = (next(), next(), next(), next(), next());
+    let (replication, server, variables, status) = (next(), next(), next(), next());
+    let (owned, binlog) = (next(), next());
     let Some(server) = server.first() else {
         return Err(SqlError::decode(WHAT, "no row of server variables"));
     };
@@ -123,6 +125,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
     Ok(ServerState {
         purged: parse("gtid_purged", &column(0))?,
         executed: parse("gtid_executed", &column(1))?,
+        under_way: owned.first().and_then(|row| text(row, 0)).and_then(|owned| under_way(&owned).ok()),
         server_uuid: parse("server_uuid", &column(2))?,
         version: column(3),
         server_id: parse("server_id", &column(4))?,

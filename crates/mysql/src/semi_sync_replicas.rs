@@ -86,7 +86,7 @@ fn registered(sets: &[Rows]) -> AcknowledgingList {
 }
 
 /// Parses `gtid_owned`, which has a thread ID after each number: `UUID:69#16:70#17`.
-fn under_way(owned: &str) -> Result<GtidSet, SqlError> {
+pub(crate) fn under_way(owned: &str) -> Result<GtidSet, SqlError> {
     let mut parts = owned.split('#');
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {

@@ -37,6 +37,10 @@ async fn closing_is_bounded_behind_a_commit_that_waits_for_an_acknowledgement() 
         mysql_client.observe(LONG).await.unwrap().semi_sync_source.unwrap().waiting_sessions == 1
     })
     .await;
+    // L4: the commit is known by its GTID before it is executed.
+    let state = mysql_client.observe(LONG).await.unwrap();
+    let next = state.executed.last_number(&state.server_uuid).unwrap() + 1;
+    assert_eq!(state.under_way, Some(format!("{}:{next}", state.server_uuid).parse().unwrap()));
 
     let started = Instant::now();
     let bound = Duration::from_millis(300);

@@ -94,7 +94,7 @@ impl World {
             Query::SpaceWaiters => Input::Woken(Ok(0)),
             Query::PersistStartup => Input::StartupPersisted(Ok(Vec::new())),
             Query::SemiSyncReplicas => {
-                let under_way = server.binlog[server.committed..].iter().map(|tx| tx.gtid).collect();
+                let under_way = server.under_way();
                 let replicas = self.acknowledging(at);
                 let replicas = replicas.into_iter().map(|(session, replica)| AcknowledgingReplica {
                     session,

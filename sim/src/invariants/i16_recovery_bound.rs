@@ -10,14 +10,21 @@ use xenon_election::{GroupConfig, State};
 use xenon_gtid::GtidSet;
 
 const BOUND: Us = 3 * SECOND;
+/// L4.5: the time that W takes to fall after a silent voter has lost its vote.
+const OLD_WAIT_BOUND: Us = 3 * SECOND;
 
 impl World {
     pub(super) fn check_recovery_bound(&mut self, serves: bool) {
         if serves || !self.could_serve() {
             self.history.needless_outage = 0;
+            self.history.outage_for_old_wait = 0;
             return;
         }
-        if !self.nodes.iter().any(|node| node.mysqld.applying && node.mysqld.makes_progress()) {
+        let leader = self.leader().and_then(|at| self.nodes[at].agent.as_ref());
+        let keeps_old_wait = leader.is_some_and(|agent| agent.core().keeps_old_wait());
+        if keeps_old_wait && self.history.outage_for_old_wait < OLD_WAIT_BOUND {
+            self.history.outage_for_old_wait += SAMPLE_INTERVAL;
+        } else if !self.nodes.iter().any(|node| node.mysqld.applying && node.mysqld.makes_progress()) {
             self.history.needless_outage += SAMPLE_INTERVAL;
         }
         if self.history.needless_outage > BOUND {

@@ -63,6 +63,8 @@ pub(crate) struct History {
     pub(crate) health: i12_healthy::HealthClaim,
     /// I16: how long a sound majority has not served, since the last fault began or ended.
     pub(crate) needless_outage: Us,
+    /// I16: the further time of this outage in which commits waited for the W of the previous config.
+    pub(crate) outage_for_old_wait: Us,
     /// The transaction that each GTID identifies.
     identities: BTreeMap<Gtid, Tx>,
     /// The newest config that a majority of its voters had, in the term of the leader that made it.

@@ -240,6 +240,11 @@ impl Data {
 }
 
 impl Mysqld {
+    /// Returns the transactions that are logged and not yet committed (`gtid_owned`).
+    pub(crate) fn under_way(&self) -> GtidSet {
+        self.binlog[self.committed..].iter().map(|tx| tx.gtid).collect()
+    }
+
     pub(crate) fn new(uuid: Uuid) -> Mysqld {
         Mysqld {
             is_mariadb: false,

@@ -25,6 +25,7 @@ impl World {
             read_only: server.read_only,
             super_read_only: server.read_only && server.super_read_only,
             executed: server.executed.clone(),
+            under_way: Some(server.under_way()),
             purged: server.purged.clone(),
             replication: server.replication().map(|mut replication| {
                 let source = crate::schedule::text::node_of(&replication.source.host);

@@ -17,6 +17,11 @@ pub(crate) fn id(name: &str) -> NodeId {
     NodeId::from(name)
 }
 
+/// The report of a member whose server answers.
+pub(crate) fn report_of(name: &str, position: &str) -> Report {
+    Report { position: Some(at(position)), server_uuid: Some(server_uuid(number(name))), ..Report::default() }
+}
+
 fn number(name: &str) -> u8 {
     name.trim_start_matches('n').parse().unwrap()
 }
@@ -278,7 +283,7 @@ impl Node {
         let record = self.core.record();
         let (term, config) = (record.term, record.config.clone().unwrap().id);
         let receives_from = Some(server_uuid(number("n1")));
-        let report = Report { position: Some(at(position)), receives_from, ..Report::default() };
+        let report = Report { receives_from, ..report_of(from, position) };
         self.hear(from, Message::HeartbeatReply { term, round, config, report })
     }
 

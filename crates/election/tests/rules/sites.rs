@@ -157,11 +157,10 @@ fn run_rounds(node: &mut Node, rounds: std::ops::Range<u64>, acknowledging: &[&s
         node.step(Event::Observed(Box::new(local)));
         for member in ["n2", "n4", "n5"] {
             let report = Report {
-                position: Some(at("n1:1,M:2")),
                 receives_from: Some(source),
                 acknowledging: acknowledging.contains(&member),
                 sound: true,
-                ..Report::default()
+                ..report_of(member, "n1:1,M:2")
             };
             let config = node.core.config().unwrap().id;
             node.hear(member, Message::HeartbeatReply { term: 2, round, config, report });

@@ -87,6 +87,8 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
             None
         },
         executed: link.mariadb_cache.with_terms(applied.clone()),
+        // The position already includes the commits that wait.
+        under_way: Some(GtidSet::new()),
         purged: GtidSet::new(),
         server_uuid: uuid_of(0, server_id),
         version: column(3),

@@ -1,11 +1,15 @@
 //! L4: detects semi-sync replicas that acknowledge commits but are not voters.
 
 use super::local::Local;
+use super::observation::has_waiting_commits;
 use crate::{Action, Out, Query, ServerContext};
 use std::time::Instant;
 use xenon_api::{Code, EventKind, Warning};
 use xenon_plan::observation::ServerState;
 use xenon_plan::{Acknowledgers, AcknowledgingList, AcknowledgingReplica, DesiredRole, NonMembers, SqlError};
+
+/// The time in which a replica whose session was ended connects again. It tries every second.
+const RECONNECT_MS: u64 = 1_500;
 
 #[derive(Default)]
 pub(crate) struct NonMemberWatch {
@@ -13,12 +17,19 @@ pub(crate) struct NonMemberWatch {
     query_pending: bool,
     /// Commits cannot wait for more than one acknowledgement (MariaDB).
     waits_for_one: bool,
+    /// When a former voter's session was last ended. The previous agent process may have done that just before time 0.
+    former_ended_ms: u64,
 }
 
 impl NonMemberWatch {
     /// Returns how many more acknowledgements a commit needs because non-members send some.
     pub(super) fn extra(&self) -> u32 {
         if self.waits_for_one { 0 } else { self.watch.extra() }
+    }
+
+    /// Returns whether a former voter may be missing from the client count only because its session was ended.
+    pub(super) fn awaits_reconnect(&self, now_ms: u64) -> bool {
+        now_ms < self.former_ended_ms + RECONNECT_MS
     }
 
     pub(super) fn warning(&self) -> Option<Warning> {
@@ -48,8 +59,9 @@ impl NonMemberWatch {
             return;
         }
         self.waits_for_one = state.waits_for_one;
-        let is_due =
-            self.watch.wants_list(cx.now_ms(), state) || self.watch.has_other_members(&acknowledgers(cx));
+        let is_due = self.watch.wants_list(cx.now_ms(), state)
+            || self.watch.has_other_members(&acknowledgers(cx))
+            || cx.core.keeps_old_wait() && has_waiting_commits(state);
         if self.query_pending || !is_due {
             return;
         }
@@ -90,11 +102,22 @@ impl NonMemberWatch {
         let former =
             if has_unmanaged { Vec::new() } else { self.watch.take_former_members(&mut list, &members) };
         if !former.is_empty() {
+            self.former_ended_ms = list.now_ms;
             out.log(
                 EventKind::Config,
                 "ending the connection of a server that no longer acknowledges as a member",
             );
             out.act(Action::KillSessions { sessions: former, for_promotion: false });
+        }
+        let silent = cx.core.voters_that_hold_up_wait();
+        let lingering = list.replicas.iter().filter(|replica| silent.contains(&replica.server_uuid));
+        let lingering: Vec<u64> = lingering.map(|replica| replica.session).collect();
+        if !lingering.is_empty() && !has_unmanaged {
+            out.log(
+                EventKind::Config,
+                "ending the connection of a silent voter, which holds up a change of voters",
+            );
+            out.act(Action::KillSessions { sessions: lingering, for_promotion: false });
         }
         let held_by_enough = cx.core.held_by_enough();
         let previous_extra = self.extra();

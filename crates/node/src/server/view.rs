@@ -45,6 +45,7 @@ impl Server {
         view.acknowledging_clients = view.acknowledging_clients.saturating_sub(non_members);
         view.waits_for = view.waits_for.map(|count| count.saturating_sub(non_members));
         view.extra_acknowledgements = non_members;
+        view.awaits_reconnect = self.non_members.awaits_reconnect(cx.now_ms());
         view.synced = self.history.survived_host_restart();
         let lost_in_crash = self.history.rows_lost_in_crash(state.server_uuid, state.dir);
         view.lost_rows = lost_in_crash.or(view.lost_rows).or_else(|| self.history.holes(state));
@@ -84,12 +85,14 @@ pub(crate) fn server_view(state: &ServerState) -> ServerView {
         acknowledging: state.semi_sync_replica.is_some_and(|replica| replica.enabled || replica.operational),
         acknowledging_clients: state.semi_sync_source.map_or(0, |source| source.clients),
         waiting_commits: state.semi_sync_source.map_or(0, |source| source.waiting_sessions),
+        under_way: state.under_way.clone(),
         waits_for: if state.waits_for_one {
             None
         } else {
             state.semi_sync_source.map(|source| source.wait_for_replicas)
         },
         extra_acknowledgements: 0,
+        awaits_reconnect: false,
         waits_for_one: state.waits_for_one,
         semi_sync_on: state.semi_sync_source.is_some_and(|source| source.enabled && source.operational),
         start: None,

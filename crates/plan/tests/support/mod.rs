@@ -59,6 +59,7 @@ pub(crate) fn fresh_server() -> ServerState {
         super_read_only: true,
         executed: set("b:1-10,m:1-4"),
         purged: GtidSet::new(),
+        under_way: None,
         replication: None,
         semi_sync_source: Some(semi_sync_source(false)),
         semi_sync_replica: Some(SemiSyncReplica { enabled: false, operational: false }),
