@@ -101,6 +101,8 @@ impl NonMemberWatch {
         // A server without an agent would reconnect and acknowledge before the next list, so it must be counted.
         let former =
             if has_unmanaged { Vec::new() } else { self.watch.take_former_members(&mut list, &members) };
+        // Without the ended sessions, the count rises when such a server reconnects, and that causes a new list.
+        let clients = clients.saturating_sub(u32::try_from(former.len()).unwrap_or(u32::MAX));
         if !former.is_empty() {
             self.former_ended_ms = list.now_ms;
             out.log(
