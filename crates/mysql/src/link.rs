@@ -90,6 +90,8 @@ pub struct Link {
     pub(crate) is_net_timeout_checked: bool,
     /// The prepared XA branches of this server match its binary log; see `control/xa_recovery.rs`.
     pub(crate) is_xa_recovered: bool,
+    /// MariaDB's `mysql.gtid_slave_pos` was readable on this link.
+    pub(crate) has_read_position_table: bool,
     /// Cached MariaDB state, shared with the client's other links.
     pub(crate) mariadb_cache: Arc<MariaDbCache>,
     /// The client that opened this link, for work that needs another connection.
@@ -152,6 +154,7 @@ impl Link {
             semi_sync_variables: Vec::new(),
             is_net_timeout_checked: false,
             is_xa_recovered: false,
+            has_read_position_table: false,
             mariadb_cache: Arc::default(),
             client: WeakClient::default(),
             unlogged: None,

@@ -155,6 +155,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         dump_thread_stuck: false,
         unacknowledged_marker: None,
         unlogged,
+        has_damaged_position_table: false,
         undecided_xa: Default::default(),
         unchecked_xa: Default::default(),
         logs_statements: column(19) == "STATEMENT",

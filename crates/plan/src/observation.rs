@@ -76,6 +76,8 @@ pub struct ServerState {
     pub skipped_errors: String,
     /// `@@binlog_format` is STATEMENT.
     pub logs_statements: bool,
+    /// MariaDB: InnoDB cannot read `mysql.gtid_slave_pos`, so the server cannot replicate.
+    pub has_damaged_position_table: bool,
     /// MariaDB: prepared XA branches that may or may not be logged one-phase commits, as SQL literals.
     pub undecided_xa: BTreeSet<String>,
     /// MariaDB: prepared branches that could not be compared with the binary log after the last start.

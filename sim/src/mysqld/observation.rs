@@ -57,6 +57,7 @@ impl World {
                 binlog: true,
                 redo: if self.nodes[at].relaxed { RedoSync::Written } else { RedoSync::Synced },
             },
+            has_damaged_position_table: false,
             undecided_xa: Default::default(),
             unchecked_xa: Default::default(),
             skipped_errors: if self.nodes[at].skips_errors { "replica_exec_mode=IDEMPOTENT" } else { "" }

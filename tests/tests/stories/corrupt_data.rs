@@ -20,6 +20,29 @@ async fn a_replica_that_innodb_cannot_recover_is_rebuilt() -> Result<()> {
     story.end(2, Vec::new()).await.map(drop)
 }
 
+/// MariaDB starts and answers without this table. A crash after a full disk has left its file with zeros.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mariadb_replica_that_lost_its_position_table_is_rebuilt() -> Result<()> {
+    let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
+    let replica = (primary + 1) % 3;
+    story.insert_ids(primary, 0..5).await?;
+    story.wait_for_count(replica, "app.t", 5).await?;
+    // Without changes in the redo log, recovery does not miss the file.
+    story.run_on(replica, "SET GLOBAL innodb_log_checkpoint_now = ON").await?;
+    let mysqld = story.cluster.mysqld(replica)?;
+    story.strike(Fault::Stop(replica, FaultTarget::Mysqld)).await?;
+    let data = story.cluster.node(replica)?.data();
+    std::fs::write(data.join("mysql/gtid_slave_pos.ibd"), vec![0; 64 << 10])?;
+    mysqld.signal(Signal::KILL)?;
+
+    let job = story.rebuilt(replica, REBUILT).await?;
+    let log = std::fs::read_to_string(story.cluster.node(replica)?.agent_log())?;
+    ensure!(log.contains("InnoDB cannot read mysql.gtid_slave_pos"), "{job:#?}");
+    story.insert_ids(primary, 5..6).await?;
+    story.wait_for_count(replica, "app.t", 6).await?;
+    story.cluster.end()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_a_rebuild_rejects_a_damaged_page_and_keeps_an_unlogged_table() -> Result<()> {
     let (story, primary) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MySql, 3)?)?).await?;

@@ -24,6 +24,7 @@ pub(crate) mod locks;
 pub(crate) mod log_readers;
 mod observe;
 pub(crate) mod offline;
+mod position_table;
 mod relay_logs;
 mod replication;
 mod reset_binlog;

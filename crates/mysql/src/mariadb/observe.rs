@@ -116,6 +116,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         synced: (11..=13).all(|index| column(index) == "1"),
         commits: commit_sync(&column(11), &column(12)),
         unlogged: String::new(),
+        has_damaged_position_table: false,
         undecided_xa: Default::default(),
         unchecked_xa: Default::default(),
         logs_statements: column(19) == "STATEMENT",
@@ -158,6 +159,10 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         replication.retrieved = link.mariadb_cache.with_terms(retrieved);
     }
     state.drop_rejected_transactions();
+    // A replica that applies writes to the table, and a primary does not need it.
+    if state.read_only && !state.replication.as_ref().is_some_and(|it| it.applier_running) {
+        state.has_damaged_position_table = super::position_table::is_damaged(link, until).await?;
+    }
     state.undecided_xa = XaRecovery::undecided(link, until).await?;
     state.unchecked_xa = XaRecovery::unchecked(link, until).await?;
     if !short {

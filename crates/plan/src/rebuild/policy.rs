@@ -101,6 +101,10 @@ impl RebuildReason {
             return Some(RebuildReason::RowsLost { why: why.to_owned() });
         }
         let server = server?;
+        if server.has_damaged_position_table {
+            let why = "InnoDB cannot read mysql.gtid_slave_pos, which replication needs".to_owned();
+            return Some(RebuildReason::RowsLost { why });
+        }
         let replication = server.replication.as_ref()?;
         // mariadb-backup can copy a branch that is prepared before its GTID is recorded (seen on 10.11).
         if server.has_ordered_gtids && !replication.applier_running && replication.applier_errno == XID_EXISTS

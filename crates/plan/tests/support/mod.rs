@@ -82,6 +82,7 @@ pub(crate) fn fresh_server() -> ServerState {
         synced: true,
         commits: CommitSync { binlog: true, redo: RedoSync::Synced },
         unlogged: String::new(),
+        has_damaged_position_table: false,
         undecided_xa: Default::default(),
         unchecked_xa: Default::default(),
         logs_statements: false,
