@@ -1,6 +1,6 @@
 //! Counts the rewinds and rebuilds from the agents' files, because their counters restart with the agent.
 
-use crate::schedule::{Scenario, shrinks_gtids};
+use crate::schedule::{Scenario, fails_data_disk, shrinks_gtids};
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +33,11 @@ pub(crate) struct Repairs {
     last_faults: BTreeMap<usize, String>,
     /// The nodes that were reset or rolled back, and may therefore keep one old data directory (S3.19).
     keepers: BTreeSet<usize>,
+    /// The nodes whose data disk has failed since their last rebuild.
+    failed_disks: BTreeSet<usize>,
+    /// The start times of the rebuilds after such a failure. The disk can lose a `DROP TABLE` that the binary log has, and
+    /// the rebuild then keeps the old data for that table (W4).
+    after_failed_disk: Vec<u64>,
 }
 
 impl Repairs {
@@ -41,6 +46,9 @@ impl Repairs {
         self.last_faults.insert(fault.node(), name);
         if shrinks_gtids(fault) {
             self.keepers.insert(fault.node());
+        }
+        if fails_data_disk(fault) {
+            self.failed_disks.insert(fault.node());
         }
     }
 
@@ -62,6 +70,9 @@ impl Repairs {
             if !self.rebuilds.contains_key(&id) {
                 lines.push(format!("{}: rebuild, because {}", node.name, journal.reason));
                 self.rebuilds.insert(id, self.cause(index, &journal, &discarded));
+                if self.failed_disks.remove(&index) && journal.errant.is_empty() {
+                    self.after_failed_disk.push(journal.started_unix_ms);
+                }
             }
         }
         Ok(lines)
@@ -88,20 +99,29 @@ impl Repairs {
         format!("{reason} (last fault: {})", self.last_faults.get(&node).map_or("none", String::as_str))
     }
 
+    /// The name of a kept directory has the start time of its rebuild.
+    fn without_those_of_failed_disks(&self, mut kept: Vec<PathBuf>) -> Vec<PathBuf> {
+        for started in &self.after_failed_disk {
+            kept.retain(|dir| !dir.to_string_lossy().contains(&format!("xenon-old-{started}-")));
+        }
+        kept
+    }
+
     /// Fails if other rebuilds have kept their old data, which leaves work for an operator. No rebuild may be running.
     pub(crate) fn check_kept_data(&self, cluster: &LocalCluster) -> Result<()> {
         for (index, node) in cluster.nodes().iter().enumerate() {
-            let kept = kept_data(node);
+            let kept = self.without_those_of_failed_disks(kept_data(node));
             ensure!(
                 kept.len() <= usize::from(self.keepers.contains(&index)),
-                "{} has kept old data that no reset or rollback explains; its log says why: {kept:?}",
+                "{} has kept old data that no reset, rollback or failed disk explains; its log says why: {kept:?}",
                 node.name
             );
             // A node whose data directory was deleted can keep only its logs.
             let logs = node.binlog().map(|dir| kept_in(&dir)).unwrap_or_default();
+            let logs = self.without_those_of_failed_disks(logs);
             ensure!(
                 logs.is_empty() || self.keepers.contains(&index),
-                "{} has kept old logs that no reset or rollback explains; its log says why: {logs:?}",
+                "{} has kept old logs that no reset, rollback or failed disk explains; its log says why: {logs:?}",
                 node.name
             );
         }

@@ -100,7 +100,7 @@ pub(crate) fn shrinks_gtids(fault: Fault) -> bool {
 }
 
 /// S3.24: the redo log may lose commits that the binary log keeps on its own disk.
-fn fails_data_disk(fault: Fault) -> bool {
+pub(crate) fn fails_data_disk(fault: Fault) -> bool {
     matches!(fault, Fault::Disk(_, Volume::Data, Damage::ReadOnly))
 }
 
