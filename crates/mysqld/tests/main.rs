@@ -4,6 +4,7 @@ mod lost_commits;
 mod server_disk;
 mod server_mariadb_disk;
 mod server_mariadb_process;
+mod server_mariadb_redo;
 mod server_process;
 mod server_rewind;
 #[path = "../../mysql/tests/support/mod.rs"]

@@ -17,6 +17,7 @@ pub(crate) mod program;
 mod record;
 mod socket_lock;
 pub(crate) mod space_wait;
+mod stale_redo;
 pub(crate) mod start;
 mod thread;
 pub(crate) mod watch;

@@ -96,6 +96,7 @@ impl Mysqld {
             if dialect.is_mariadb() {
                 let hidden = own_directories(data_dir).into_iter();
                 arguments.extend(hidden.map(|name| format!("--ignore-db-dirs={name}").into()));
+                super::stale_redo::cut_off(&prepared.defaults, data_dir).await;
             }
         }
         let persisted = data_dir.and_then(|dir| persisted::value(&dir, "gtid_mode"));
