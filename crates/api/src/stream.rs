@@ -72,7 +72,8 @@ pub struct ChecksumsHead {
 /// A table's line in [`Wanted::Checksums`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableChecksum {
-    /// The result of `CHECKSUM TABLE`; `None` if the table does not exist or was skipped.
+    /// The result of `CHECKSUM TABLE`, or a sum over the values if the table has a multi-valued index. `None` if the
+    /// table does not exist or was skipped.
     pub checksum: Option<u64>,
     /// The reason why the table was skipped.
     pub why: Option<String>,

@@ -68,6 +68,8 @@ capabilities! {
     has_initialize: mysql ALWAYS, mariadb NEVER;
     /// `JSON_TABLE` can read the binary JSON type.
     has_json_table: mysql since(8, 0, 0), mariadb NEVER;
+    /// An index can hold the elements of a JSON array.
+    has_multi_valued_indexes: mysql since(8, 0, 17), mariadb NEVER;
     /// `extra_port` listens on the same addresses as the main port.
     has_extra_port: mysql NEVER, mariadb ALWAYS;
     /// Replicas use several applier threads and preserve commit order by default.

@@ -16,6 +16,7 @@ const OPENING: &str = "opening a snapshot of the tables";
 const SUMMING: &str = "making a table's checksum";
 /// `ER_NO_SUCH_TABLE`, `ER_BAD_DB_ERROR`.
 const NO_SUCH_TABLE: [&str; 2] = ["1146", "1049"];
+const IS_STRING: &str = "CHARACTER_OCTET_LENGTH IS NOT NULL AND DATA_TYPE <> 'vector'";
 /// How long an exact snapshot is sought. A replica's applier is paused meanwhile, and falls behind.
 const EXACT_WAIT: Duration = Duration::from_millis(50);
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
@@ -119,6 +120,11 @@ async fn pause(until: Instant, deadline: Duration, when: &str) -> Result<(), Sql
     Ok(())
 }
 
+/// Returns the condition that selects a table in `information_schema`.
+fn is_table((schema, name): &Table) -> String {
+    format!("TABLE_SCHEMA = {} AND TABLE_NAME = {}", quoted(schema), quoted(name))
+}
+
 impl Snapshot {
     /// Returns `gtid_executed` at the time of the snapshot.
     #[must_use]
@@ -141,11 +147,7 @@ impl Snapshot {
 
     /// Returns InnoDB's estimate of the table's size without secondary indexes, or `None` if the table is missing.
     pub async fn table_bytes(&mut self, table: &Table, deadline: Duration) -> Result<Option<u64>, SqlError> {
-        let sql = format!(
-            "SELECT DATA_LENGTH FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
-            quoted(&table.0),
-            quoted(&table.1)
-        );
+        let sql = format!("SELECT DATA_LENGTH FROM information_schema.TABLES WHERE {}", is_table(table));
         let sets = self.link.query("asking for a table's size", sql, until(deadline)).await?;
         let row = sets.first().and_then(|rows| rows.first());
         Ok(row.map(|row| text(row, 0).and_then(|bytes| bytes.parse().ok()).unwrap_or(0)))
@@ -159,41 +161,96 @@ impl Snapshot {
         deadline: Duration,
     ) -> Result<Option<String>, SqlError> {
         let until = until(deadline);
-        let sql = format!(
-            "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} \
-             AND CHARACTER_OCTET_LENGTH IS NOT NULL AND DATA_TYPE <> 'vector' AND EXTRA NOT LIKE '%VIRTUAL%' \
-             ORDER BY ORDINAL_POSITION",
-            quoted(&table.0),
-            quoted(&table.1)
-        );
-        let rows = self.link.query(SUMMING, sql, until).await?.concat();
-        let names = rows.iter().filter_map(|row| text(row, 0));
-        let sums: Vec<_> = names.map(|name| format!("IFNULL(CRC32({}), '-')", identifier(&name))).collect();
-        if sums.len() < 2 {
+        let values = self.stored_values(table, IS_STRING, until).await?;
+        if values.len() < 2 {
             return Ok(None);
         }
+        self.sum_of(table, &values, until).await
+    }
+
+    /// Returns an expression for the exact value of each stored column that meets `condition`.
+    async fn stored_values(
+        &mut self,
+        table: &Table,
+        condition: &str,
+        until: Instant,
+    ) -> Result<Vec<String>, SqlError> {
         let sql = format!(
-            "SAVEPOINT xenon; SELECT IFNULL(SUM(CRC32(CONCAT_WS(',', {}))), 0) FROM {}.{}; ROLLBACK TO SAVEPOINT xenon",
+            "SELECT COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS WHERE {} AND {condition} \
+             AND EXTRA NOT LIKE '%VIRTUAL%' ORDER BY ORDINAL_POSITION",
+            is_table(table)
+        );
+        let rows = self.link.query(SUMMING, sql, until).await?.concat();
+        let value_of = |row| {
+            let column = identifier(&text(row, 0)?);
+            Some(match text(row, 1)?.as_str() {
+                // The text of a FLOAT has only six digits.
+                "float" => format!("{column} + 0e0"),
+                "vector" => format!("CAST({column} AS BINARY)"),
+                _ => column,
+            })
+        };
+        Ok(rows.iter().filter_map(value_of).collect())
+    }
+
+    /// Adds up a checksum of `values` over all rows.
+    async fn sum_of(
+        &mut self,
+        table: &Table,
+        values: &[String],
+        until: Instant,
+    ) -> Result<Option<String>, SqlError> {
+        let sums: Vec<_> = values.iter().map(|value| format!("IFNULL(CRC32({value}), '-')")).collect();
+        let sql = format!(
+            "SAVEPOINT xenon; SELECT IFNULL(SUM(CRC32(CONCAT_WS(',', {}))), 0) FROM {}.{}",
             sums.join(", "),
             identifier(&table.0),
             identifier(&table.1)
         );
-        let rows = self.link.query(SUMMING, sql, until).await?.concat();
+        let sets = self.link.query(SUMMING, sql, until).await;
+        // A statement that has failed holds the table's metadata lock too.
+        let released = self.link.run(SUMMING, "ROLLBACK TO SAVEPOINT xenon", until).await;
+        let rows = sets?.concat();
+        released?;
         Ok(rows.first().and_then(|row| text(row, 0)))
     }
 
-    /// Runs `CHECKSUM TABLE`, which reads all rows. Returns `None` if the table is missing.
+    async fn has_multi_valued_index(&mut self, table: &Table, until: Instant) -> Result<bool, SqlError> {
+        if !self.link.dialect().has_multi_valued_indexes() {
+            return Ok(false);
+        }
+        let sql = format!(
+            "SELECT 1 FROM information_schema.STATISTICS WHERE {} AND EXPRESSION LIKE '% array)'",
+            is_table(table)
+        );
+        Ok(!self.link.query(SUMMING, sql, until).await?.concat().is_empty())
+    }
+
+    /// Returns a checksum of all rows, or `None` if the table is missing.
     ///
     /// # Errors
     /// The table was altered after the snapshot. After a timeout, [`MysqlClient::kill_abandoned`] ends the statement.
     pub async fn checksum(&mut self, table: &Table, deadline: Duration) -> Result<Option<u64>, SqlError> {
+        let until = until(deadline);
+        // For such a table, `CHECKSUM TABLE` returns another number each time (seen on MySQL 9.7).
+        if !self.has_multi_valued_index(table, until).await? {
+            return self.checksum_table(table, until).await;
+        }
+        let values = self.stored_values(table, "TRUE", until).await?;
+        let sum = self.sum_of(table, &values, until).await?;
+        let sum = sum.and_then(|sum| sum.parse::<u128>().ok());
+        let sum = sum.ok_or_else(|| SqlError::decode(SUMMING, "no answer"))?;
+        Ok(u64::try_from(sum & u128::from(u64::MAX)).ok())
+    }
+
+    async fn checksum_table(&mut self, table: &Table, until: Instant) -> Result<Option<u64>, SqlError> {
         // Rolling back to the savepoint releases the metadata lock, which would block DDL.
         let sql = format!(
             "SAVEPOINT xenon; CHECKSUM TABLE {}.{} EXTENDED; SHOW WARNINGS; ROLLBACK TO SAVEPOINT xenon",
             identifier(&table.0),
             identifier(&table.1)
         );
-        let sets = self.link.query(SUMMING, sql, until(deadline)).await?;
+        let sets = self.link.query(SUMMING, sql, until).await?;
         let row = sets.get(1).and_then(|rows| rows.first());
         let row = row.ok_or_else(|| SqlError::decode(SUMMING, "no answer"))?;
         if let Some(sum) = text(row, 1).and_then(|sum| sum.parse().ok()) {

@@ -67,6 +67,43 @@ async fn mariadb_finds_the_replica_that_differs() -> Result<()> {
     finds_the_replica_that_differs(Flavor::MariaDb).await
 }
 
+/// `CHECKSUM TABLE` returns another number for such a table each time.
+#[tokio::test(flavor = "multi_thread")]
+async fn compares_tables_with_multi_valued_indexes() -> Result<()> {
+    let (story, primary) = Story::begin_with(options_of(Flavor::MySql, 3)?, COMES_UP).await?;
+    let replica = (primary + 1) % 3;
+    let changes =
+        [("floats", "f = 1.0000001"), ("tags", "j = '[1, 3]'"), ("times", "t = t + INTERVAL 1 SECOND")];
+    story.run_on(primary, "CREATE DATABASE shop").await?;
+    for (table, _) in changes {
+        let create = format!(
+            "CREATE TABLE shop.{table} (id INT PRIMARY KEY, j JSON, f FLOAT, t TIMESTAMP NULL, p POINT, \
+             KEY ((CAST(j AS UNSIGNED ARRAY)))); \
+             INSERT INTO shop.{table} VALUES (1, '[1, 2]', 1, NOW(), POINT(1, 2)), (2, NULL, NULL, NULL, NULL)"
+        );
+        story.run_on(primary, &create).await?;
+    }
+    story.wait_for_count(replica, "shop.times", 2).await?;
+    let (code, report) = compare(&story, &["shop"]).await?;
+    ensure!(code == Some(0) && report["replicas"][1]["same"] == 3, "{report}");
+
+    let updates = changes.map(|(table, change)| format!("UPDATE shop.{table} SET {change} WHERE id = 1"));
+    let unlogged = format!(
+        "SET GLOBAL super_read_only = 0; SET sql_log_bin = 0; {}; SET GLOBAL super_read_only = 1",
+        updates.join("; ")
+    );
+    story.run_on(replica, &unlogged).await?;
+    let (code, report) = compare(&story, &["shop"]).await?;
+    let changed = story.cluster.node(replica)?.id();
+    for found in [&report["replicas"][0], &report["replicas"][1]] {
+        let is_changed = found["node"] == changed.as_str();
+        let different =
+            if is_changed { json!(["shop.floats", "shop.tags", "shop.times"]) } else { json!([]) };
+        ensure!(code == Some(1) && found["different"] == different, "{report}");
+    }
+    story.end(2, Vec::new()).await.map(drop)
+}
+
 /// Every transaction takes 0.22 s to reach the standby site, which is more lag than a voter may have in a comparison.
 fn compares_a_distant_site(flavor: Flavor) -> Result<()> {
     create_on_hosts(Options { first_site_nodes: 2, ..options_of(flavor, 3)? }, async |cluster| {
