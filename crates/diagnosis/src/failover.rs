@@ -39,6 +39,8 @@ struct Standby<'a> {
     limit: &'static str,
     /// S3: the member's vote does not count while the primary's is missing.
     in_doubt: bool,
+    /// The member may lack rows. Its GTIDs need not show that, so it may still win an election.
+    is_incomplete: bool,
 }
 
 impl Cluster<'_> {
@@ -99,7 +101,9 @@ impl Cluster<'_> {
         let status = self.status(member.id.as_str());
         let (ability, limit) =
             status.map_or((Ability::Nothing, "does not answer"), |it| self.ability(member, it));
-        Standby { member, ability, limit, in_doubt: status.is_some_and(|it| it.possible_loss.is_some()) }
+        let in_doubt = status.is_some_and(|it| it.possible_loss.is_some());
+        let is_incomplete = status.is_some_and(|it| lacks_rows(it) || self.lacks_unlogged(it) > 0);
+        Standby { member, ability, limit, in_doubt, is_incomplete }
     }
 
     fn ability(&self, member: &MemberStatus, status: &NodeStatus) -> (Ability, &'static str) {
@@ -164,7 +168,8 @@ fn blocker(primary: &NodeStatus, standbys: &[Standby]) -> Option<String> {
         reasons.collect::<Vec<_>>().join(", ")
     };
     if able(Ability::Lead).next().is_none() {
-        return Some(format!("no replica could take over ({})", unable(Ability::Lead)));
+        let how = if standbys.iter().any(|it| it.is_incomplete) { " with all rows" } else { "" };
+        return Some(format!("no replica could take over{how} ({})", unable(Ability::Lead)));
     }
     let all = voters(primary).count();
     let majority = all / 2 + 1;

@@ -116,6 +116,22 @@ fn replicas_with_priority_zero_do_not_take_over() {
 }
 
 #[test]
+fn replicas_that_differ_can_be_elected_but_lack_rows() {
+    let mut statuses = cluster(3);
+    for status in &mut statuses[1..] {
+        let warning = Code::TablesDiffer.warning("shop.orders differs");
+        status.warnings.push(warning.message.clone());
+        status.findings.push(warning);
+    }
+    let found = health(&statuses);
+    let finding = found.findings.iter().find(|it| it.code == Code::NoFailover).unwrap();
+    assert!(
+        finding.text.contains("no replica could take over with all rows (n1:1 may lack rows"),
+        "{finding}"
+    );
+}
+
+#[test]
 fn small_clusters_are_healthy_and_state_their_limit() {
     for (count, failover, note) in
         [(1, Failover::NotConfigured, Code::SingleNode), (2, Failover::ServerOnly, Code::ManualFailover)]
