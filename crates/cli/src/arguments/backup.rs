@@ -186,7 +186,10 @@ fn table(text: &str) -> Result<Table, String> {
     parts
         .map(|(schema, name)| (unquote(schema), unquote(name)))
         .filter(|(schema, name)| !schema.is_empty() && !name.is_empty())
-        .ok_or_else(|| "expected a database and a table, such as shop.orders".to_owned())
+        .ok_or_else(|| {
+            "expected a database and a table, such as shop.orders; write a name with a dot as 'shop.`a.b`'"
+                .to_owned()
+        })
 }
 
 fn unquote(name: &str) -> String {
