@@ -5,6 +5,7 @@ mod comparison;
 pub use comparison::{Answered, compare_nodes};
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use xenon_election::NodeId;
 
 /// One node's findings about itself and its connections to the others.
@@ -41,6 +42,9 @@ pub struct NodeFacts {
     pub lower_case_table_names: Option<u64>,
     /// The server's offset from UTC, seconds.
     pub utc_offset_s: Option<i64>,
+    /// The server's variables that change results, logins or limits, except those that the agent sets by role.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub variables: BTreeMap<String, String>,
     /// The node's short name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,

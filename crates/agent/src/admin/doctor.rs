@@ -27,6 +27,7 @@ use xenon_election::NodeId;
 use xenon_mysql::{Secret, peer_grants};
 use xenon_mysqld::MysqldOptions;
 use xenon_node::Snapshot;
+use xenon_plan::import::settings::noticeable;
 use xenon_plan::{HostError, ServerSettings, SqlError};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -447,6 +448,10 @@ fn is_same_path(a: &Path, b: &Path) -> bool {
 
 pub(super) fn facts(settings: Option<&ServerSettings>, config: &Config) -> NodeFacts {
     let of = |name: &str| settings.and_then(|settings| settings.variables.get(name)).cloned();
+    let mut variables = settings.map(|settings| noticeable(&settings.variables)).unwrap_or_default();
+    for by_role in config.mysql.master_sysvars.iter().chain(config.mysql.slave_sysvars.iter()) {
+        variables.remove(&by_role.name.to_ascii_lowercase());
+    }
     NodeFacts {
         // Read the clock as late as possible, so that the time is fresh when the reply arrives.
         unix_ms: unix_ms(),
@@ -457,6 +462,7 @@ pub(super) fn facts(settings: Option<&ServerSettings>, config: &Config) -> NodeF
         gtid_domain_id: of("gtid_domain_id").and_then(|text| text.parse().ok()),
         lower_case_table_names: of("lower_case_table_names").and_then(|text| text.parse().ok()),
         utc_offset_s: settings.and_then(|settings| settings.utc_offset_s),
+        variables,
         name: config.server.name.clone(),
         cluster_name: config.server.cluster_name.clone(),
         backup_store: None,

@@ -2,7 +2,7 @@
 
 use super::{CheckUp, Finding, Level, NodeFacts};
 use std::collections::{BTreeMap, BTreeSet};
-use xenon_dialect::{Flavor, Series};
+use xenon_dialect::{Dialect, Flavor, Series};
 
 /// Clocks that differ by more make logs hard to read, milliseconds. No decision depends on them.
 const CLOCKS_WARN_MS: u64 = 500;
@@ -157,8 +157,34 @@ pub fn compare_nodes(answers: &[Answered]) -> Vec<Finding> {
             format!("{old} and {new} in one cluster: MySQL replicates from one series to the next only");
         add("series-skipped", Level::Error, text, &format!("bring all servers to {between} first"));
     }
+    variables(answers, &mut add);
     clocks(answers, &mut add);
     found
+}
+
+/// Compares the servers of each series separately, because the defaults differ between series.
+fn variables(answers: &[Answered], add: &mut impl FnMut(&str, Level, String, &str)) {
+    let all = || answers.iter().map(|answer| &answer.check_up.facts);
+    let mut names: BTreeSet<&str> =
+        all().flat_map(|facts| facts.variables.keys()).map(String::as_str).collect();
+    // It has a check of its own.
+    names.remove("lower_case_table_names");
+    let series_of = |facts: &NodeFacts| Dialect::parse(&facts.mysql_version).map(|it| it.version.series());
+    let hint = "set one value in the option file of every node, and restart mysqld; otherwise applications meet \
+                another server after a failover";
+    for series in all().map(series_of).collect::<BTreeSet<_>>() {
+        for name in &names {
+            let value = |facts: &NodeFacts| {
+                facts.variables.get(*name).filter(|_| series_of(facts) == series).cloned()
+            };
+            let by = group(answers, &value);
+            if by.len() > 1 {
+                let list: Vec<String> =
+                    by.iter().map(|(value, nodes)| format!("'{value}' on {}", nodes.join(", "))).collect();
+                add("server-variables", Level::Warn, format!("{name} is {}", list.join(", but ")), hint);
+            }
+        }
+    }
 }
 
 fn group(
@@ -237,6 +263,25 @@ mod tests {
             }
             assert_eq!(bad(&answers).len(), errors, "{stores:?}");
         }
+    }
+
+    #[test]
+    fn compares_the_variables_within_a_series() {
+        let with = |number, version: &str, sql_mode: &str| {
+            let mut node = node(number);
+            node.check_up.facts.mysql_version = version.to_owned();
+            node.check_up.facts.variables.insert("sql_mode".to_owned(), sql_mode.to_owned());
+            node
+        };
+        let texts = |answers: &[Answered]| -> Vec<String> {
+            let found = compare_nodes(answers).into_iter();
+            found.filter(|it| it.check == "server-variables").map(|it| it.text).collect()
+        };
+        assert_eq!(
+            texts(&[with(1, "9.7.4", ""), with(2, "9.7.1", "ANSI"), node(3)]),
+            ["sql_mode is '' on 10.0.0.1:8801, but 'ANSI' on 10.0.0.2:8801"]
+        );
+        assert!(texts(&[with(1, "9.7.4", ""), with(2, "9.7.4", ""), with(3, "8.4.2", "ANSI")]).is_empty());
     }
 
     #[test]

@@ -105,6 +105,22 @@ pub(super) fn unknown_to<'a>(node: &ImportFacts, source: &'a ImportFacts) -> Vec
     chosen.filter(|name| !node.variables.contains_key(*name) && !is_in(OF_THE_HOST, name)).collect()
 }
 
+/// Returns the variables whose differences between two servers an application would notice. `init_connect` is left out,
+/// because it may hold a secret.
+pub fn noticeable(variables: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let is_noticeable = |name: &str| {
+        name != "init_connect" && [VISIBLE, LIMITS, RESTRICTIONS].iter().any(|names| is_in(names, name))
+    };
+    let mut found = BTreeMap::new();
+    for (name, value) in variables {
+        let name = if name == "tx_isolation" { "transaction_isolation" } else { name };
+        if is_noticeable(name) {
+            found.insert(name.to_owned(), value.replace("utf8mb3", "utf8"));
+        }
+    }
+    found
+}
+
 fn compare_variable(source: &ImportFacts, node: NodeSettings, name: &str) -> Option<Difference> {
     let actual = node.variables.get(name)?;
     let wanted = value_for_node(source, node, name)?;
