@@ -17,6 +17,8 @@ pub struct InitOptions {
     pub name: Option<Name>,
     /// A short name for the cluster.
     pub cluster_name: Option<Name>,
+    /// The data centre or region of this host.
+    pub site: Option<Name>,
     /// Virtual address that follows the primary.
     pub vip: Option<Vip>,
     /// Network interface for the virtual address; without it the one that has an address of the same network.
@@ -60,6 +62,7 @@ impl Default for InitOptions {
             port: 8801,
             name: None,
             cluster_name: None,
+            site: None,
             vip: None,
             vip_interface: None,
             admin: "root".to_owned(),
@@ -204,7 +207,7 @@ fn members(members: &[Endpoint]) -> String {
     )
 }
 
-/// Formats the node and cluster names that are set, each with a leading comma.
+/// Formats the names of the node, the cluster and the site that are set, each with a leading comma.
 fn names(options: &InitOptions) -> String {
     let line = |about: &str, key: &str, name: &Option<Name>| {
         let name = name.as_ref().map(Name::as_str);
@@ -212,6 +215,11 @@ fn names(options: &InitOptions) -> String {
     };
     line("What to call this node: differs on every node.", "name", &options.name)
         + &line("What to call the cluster: the same on every node.", "cluster-name", &options.cluster_name)
+        + &line(
+            "The data centre of this host. Only the members of the active site vote.",
+            "site",
+            &options.site,
+        )
 }
 
 /// The section of the service address, with an empty line before it.

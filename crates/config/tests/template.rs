@@ -96,6 +96,7 @@ fn options_round_trip() {
         port: 9000,
         name: Some("db-1".parse().unwrap()),
         cluster_name: Some("shop".parse().unwrap()),
+        site: Some("east".parse().unwrap()),
         vip: Some("192.168.0.100/24".parse().unwrap()),
         vip_interface: Some("eth0".to_owned()),
         admin: "adm".to_owned(),
@@ -117,6 +118,7 @@ fn options_round_trip() {
         (config.server.name.as_deref(), config.server.cluster_name.as_deref()),
         (Some("db-1"), Some("shop"))
     );
+    assert_eq!(config.server.site.as_deref(), Some("east"));
     assert_eq!(config.server.secret, Some(given.secret));
     assert_eq!(config.raft.meta_datadir, given.meta_datadir);
     assert_eq!((config.mysql.admin, config.mysql.passwd), (given.admin, given.admin_password));

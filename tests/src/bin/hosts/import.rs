@@ -4,12 +4,14 @@ use crate::cluster::{Cluster, SETTLES, administrator, documented};
 use crate::host::Host;
 use crate::server::{Release, Server};
 use crate::setup::setup_command;
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use futures_util::future::try_join_all;
 use xenon_tests::workload::Deployment;
 
 const NODES: [Host; 3] = [Host(1), Host(2), Host(3)];
 const SOURCE: Host = Host(4);
+/// This host joins after the cutover, in another site.
+const STANDBY: Host = Host(5);
 const FILES: &str = r"
     echo 5f0c9a1e7b3d48e2a6c4f8091d2b7e35 >cluster.secret
     printf '%s\n' '[client]' host=db4 user=mover password=a-password-of-our-own >old.cnf";
@@ -18,6 +20,7 @@ const DATA: &str = r#"mysql -e "
     CREATE USER web@localhost IDENTIFIED BY 'web';
     CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); INSERT INTO shop.orders VALUES (1)""#;
 const ROWS: &str = "-Ne 'SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.orders'";
+const DOCTOR: &str = "xenoncli doctor -o json || true";
 const LOGIN: &str = "mysql --defaults-file=/etc/xenon/admin.cnf";
 
 pub(crate) async fn move_in_and_back(server: Server) -> Result<()> {
@@ -42,16 +45,51 @@ pub(crate) async fn move_in_and_back(server: Server) -> Result<()> {
     NODES[1].expect("xenoncli import cutover", 0, "").await?;
     NODES[2].run(&format!("{LOGIN} -e 'INSERT INTO shop.orders VALUES (3)'")).await?;
     NODES[0].expect(&format!("{LOGIN} {ROWS}"), 0, "1,2,3").await?;
-    let settings =
-        "-Ne 'SELECT CONCAT(@@time_zone, @@sql_mode, @@innodb_ft_min_token_size, @@global.wait_timeout)'";
-    NODES[0]
-        .expect(&format!("mysql --no-defaults -h127.0.0.1 -uweb -pweb {settings}"), 0, "+08:002999")
-        .await?;
+    has_the_settings_of_the_source(NODES[0]).await?;
+    add_standby_site(&cluster).await?;
 
     let revert = async || NODES[2].expect("xenoncli import revert", 0, "accepts writes").await;
     cluster.eventually(SETTLES, "the import is reverted", revert).await?;
     SOURCE.run("mysql -e 'INSERT INTO shop.orders VALUES (4)'").await?;
     SOURCE.expect(&format!("mysql {ROWS}"), 0, "1,2,3,4").await.map(drop)
+}
+
+async fn has_the_settings_of_the_source(host: Host) -> Result<()> {
+    let settings =
+        "-Ne 'SELECT CONCAT(@@time_zone, @@sql_mode, @@innodb_ft_min_token_size, @@global.wait_timeout)'";
+    let line = format!("mysql --no-defaults -h127.0.0.1 -uweb -pweb {settings}");
+    host.expect(&line, 0, "+08:002999").await.map(drop)
+}
+
+/// Follows docs/operate/sites.md. The new host must get the imported settings, although its command does not name the source.
+async fn add_standby_site(cluster: &Cluster) -> Result<()> {
+    cluster.server.provision(STANDBY, &STANDBY.name(), Release::First).await?;
+    STANDBY.run(FILES).await?;
+    let setup = documented("operate/sites.md", "xenoncli setup --members")?.replace("db4,db5,db6", "db5");
+    STANDBY.expect(&setup, 1, "has no site; nothing was changed").await?;
+    for host in NODES {
+        host.run(
+            r#"sed -i 's/^  "server": {/& "site": "east",/' /etc/xenon/xenon.json; systemctl restart xenon"#,
+        )
+        .await?;
+        let has_failover =
+            async || host.run(r#"xenoncli status -o json | grep '"failover": *"ready"'"#).await;
+        cluster.eventually(SETTLES, "the cluster can fail over", has_failover).await?;
+    }
+    STANDBY.expect(&setup, 0, "the cluster is ready").await?;
+    STANDBY.expect("xenoncli status", 0, "standby").await?;
+    STANDBY.expect(&setup.replace("west", "north"), 1, "another value of server.site").await?;
+    let has_the_settings = async || has_the_settings_of_the_source(STANDBY).await;
+    cluster.eventually(SETTLES, "the new host has the settings", has_the_settings).await?;
+
+    let report = STANDBY.run(DOCTOR).await?;
+    ensure!(report.contains("server-ids") && !report.contains("server-variables"), "{report}");
+    STANDBY
+        .run("mysql --defaults-file=/etc/mysql/xenon-local.cnf -e 'SET GLOBAL group_concat_max_len = 77'")
+        .await?;
+    let report = STANDBY.run(DOCTOR).await?;
+    ensure!(report.contains("'77' on db5"), "{report}");
+    Ok(())
 }
 
 /// Gives the source the options of a server that has replicas, and some data.

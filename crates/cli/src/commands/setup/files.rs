@@ -49,7 +49,7 @@ impl Files {
         let password = derive(&secret, Credential::AdminPassword);
         let options =
             server.option_file(source.is_some()) + source.as_ref().map_or("", |source| &source.options);
-        let import = source.map(|source| source.login);
+        let import = source.and_then(|source| source.login);
         let mut bootstrap = json!({"initialize": true, "admin-passwd": password.expose()});
         if let (Some(_), Some(keys)) = (&import, bootstrap.as_object_mut()) {
             keys.insert("import-from".to_owned(), IMPORT_FILE.into());
@@ -61,6 +61,7 @@ impl Files {
             members: arguments.members.clone(),
             name: init::default_node_name(own.host()),
             cluster_name: arguments.cluster_name.clone(),
+            site: arguments.site.clone(),
             vip: arguments.vip,
             admin: "xenon".to_owned(),
             admin_password: derive(&secret, Credential::AgentPassword),

@@ -10,6 +10,7 @@ pub(super) mod local_login;
 mod members;
 mod package_hooks;
 mod packages;
+mod primary;
 mod progress;
 mod server;
 mod source;
@@ -24,6 +25,7 @@ use crate::output::{Output, note};
 use crate::session::Session;
 use crate::{master_secret, session};
 use files::Files;
+use primary::Primary;
 use server::Server;
 use source::Source;
 use std::collections::BTreeSet;
@@ -59,6 +61,9 @@ pub(crate) struct SetupArguments {
     /// Short name of the cluster, such as shop.
     #[arg(long, value_name = "NAME")]
     cluster_name: Option<Name>,
+    /// The data centre or region of this host, such as west. Hosts outside the active site join as standby members.
+    #[arg(long, value_name = "NAME")]
+    site: Option<Name>,
     /// Virtual address that follows the primary, such as 192.168.0.100/24.
     #[arg(long)]
     vip: Option<Vip>,
@@ -170,6 +175,7 @@ async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Ou
         == BTreeSet::from_iter(&arguments.members)
         || has_members(&arguments.members).await;
     let name = arguments.cluster_name.as_ref().map(Name::as_str);
+    let site = arguments.site.as_ref().map(Name::as_str);
     let differences = [
         ("raft.members", !has_same_members),
         (
@@ -178,6 +184,7 @@ async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Ou
         ),
         ("bootstrap.import-from", arguments.import_from.is_some() && config.bootstrap.import_from.is_none()),
         ("server.cluster-name", name.is_some() && name != config.server.cluster_name.as_deref()),
+        ("server.site", site.is_some() && site != config.server.site.as_deref()),
         (
             "address.service-address",
             arguments.vip.is_some_and(|vip| !config.address.service_address.contains(&vip)),
@@ -195,9 +202,14 @@ async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Ou
 async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     let own = members::local(&arguments.members, arguments.address.as_ref())?;
     let server = Server::find(arguments.basedir.as_deref(), arguments.defaults_file.as_deref()).await?;
-    let source = match &arguments.import_from {
-        Some(login) => Some(Box::pin(Source::read(login, &server)).await?),
-        None => None,
+    let primary = Box::pin(Primary::find(arguments, &own, &secret)).await?;
+    if let Some(primary) = &primary {
+        primary.check_site(arguments.site.as_ref())?;
+    }
+    let source = match (&arguments.import_from, primary) {
+        (Some(login), _) => Some(Box::pin(Source::read(login, &server)).await?),
+        (None, Some(primary)) => Box::pin(primary.as_source(&secret, &server)).await,
+        (None, None) => None,
     };
     let files = Files::prepare(arguments, &own, &server, source, secret)?;
     let owner = Owner::of_server().await?;

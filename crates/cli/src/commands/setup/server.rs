@@ -111,8 +111,8 @@ impl Server {
     }
 
     /// Returns an option file that includes the distribution's, overrides what a cluster cannot work with, and adds sizes for
-    /// this host. Imported data keeps the character set of its source.
-    pub(super) fn option_file(&self, is_import: bool) -> String {
+    /// this host. A node with a source takes the character set from there.
+    pub(super) fn option_file(&self, has_source: bool) -> String {
         let quoted = |path: &Path| format!("\"{}\"", path.display());
         let mut options = vec![
             ("datadir", quoted(&self.data_dir)),
@@ -125,7 +125,7 @@ impl Server {
         let has_character_set =
             ["character_set_server", "collation_server"].iter().any(|name| self.defaults.has(name));
         let is_unicode = self.built_in.get("character_set_server").is_some_and(|name| name == "utf8mb4");
-        if !is_import && !has_character_set && !is_unicode {
+        if !has_source && !has_character_set && !is_unicode {
             options.push(("character_set_server", "utf8mb4".to_owned()));
         }
         // Hosts that were installed alike have the same ID.

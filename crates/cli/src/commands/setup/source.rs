@@ -1,4 +1,4 @@
-//! `--import-from`: gives a new node the source's settings.
+//! Gives a new node the settings of the server that it imports, or of the primary of the cluster that it joins.
 
 use super::server::Server;
 use crate::commands::import::read_login;
@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::path::Path;
 use std::time::Duration;
+use xenon_api::SourceLogin;
 use xenon_mysql::{MysqlClient, settle_tls};
 use xenon_plan::SqlError;
 use xenon_plan::import::ImportFacts;
@@ -15,35 +16,25 @@ use xenon_plan::import::settings::{NodeSettings, compare, zone_samples};
 
 const FACTS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The source of an import.
+/// The server whose settings a new node takes.
 pub(super) struct Source {
-    /// The text of its login file.
-    pub(super) login: String,
+    /// The text of its login file, if the node imports it.
+    pub(super) login: Option<String>,
     /// The end of the node's option file.
     pub(super) options: String,
 }
 
 impl Source {
+    /// Reads the source of an import.
     pub(super) async fn read(path: &Path, server: &Server) -> Outcome<Self> {
         let (login, text) = read_login(path)?;
-        let failure = |why: String| {
+        let facts = facts_of(login.clone()).await.map_err(|why| {
             Failure::new(format!(
                 "the settings of {} cannot be read: {why}. Nothing was changed",
                 login.address()
             ))
             .hint(format!("check {}, and that its account admits this host", path.display()))
-        };
-        let client = MysqlClient::of_source(&settle_tls(login.clone()).await);
-        let facts = Box::pin(client.import_facts(FACTS_TIMEOUT)).await.map_err(|error| match error {
-            SqlError::Unreachable { cause, .. } | SqlError::AccessDenied { message: cause, .. } => {
-                failure(cause)
-            }
-            error => failure(error.to_string()),
         })?;
-        let missing = facts.missing_privileges();
-        if !missing.is_empty() {
-            return Err(failure(format!("the account lacks {}", missing.join(", "))));
-        }
         if facts.dialect.flavor != server.dialect.flavor {
             return Err(Failure::new(format!(
                 "the source runs {}; nothing was changed",
@@ -51,19 +42,46 @@ impl Source {
             ))
             .hint("install a server of that family on this host"));
         }
-        Ok(Self { login: text, options: options_for(server, &facts) })
+        let options = options_for(server, &facts, "the source");
+        Ok(Self { login: Some(text), options: format!("# The settings of the imported server.\n{options}") })
+    }
+
+    /// Reads the primary of the cluster that the node joins, or returns the reason why that fails.
+    pub(super) async fn of_primary(login: SourceLogin, server: &Server) -> Result<Self, String> {
+        let facts = facts_of(login).await?;
+        if facts.dialect.flavor != server.dialect.flavor {
+            return Err(format!("it runs {}", facts.dialect.flavor));
+        }
+        let options = options_for(server, &facts, "the primary");
+        Ok(Self {
+            login: None,
+            options: format!("# The settings of the primary when this host joined.\n{options}"),
+        })
     }
 }
 
-fn options_for(server: &Server, source: &ImportFacts) -> String {
+async fn facts_of(login: SourceLogin) -> Result<ImportFacts, String> {
+    let client = MysqlClient::of_source(&settle_tls(login).await);
+    let facts = Box::pin(client.import_facts(FACTS_TIMEOUT)).await.map_err(|error| match error {
+        SqlError::Unreachable { cause, .. } | SqlError::AccessDenied { message: cause, .. } => cause,
+        error => error.to_string(),
+    })?;
+    let missing = facts.missing_privileges();
+    if !missing.is_empty() {
+        return Err(format!("the account lacks {}", missing.join(", ")));
+    }
+    Ok(facts)
+}
+
+fn options_for(server: &Server, source: &ImportFacts, source_name: &str) -> String {
     let variables = server.variables();
     let zone = TimeZone::system();
     let times = zone_samples().filter_map(|time| Timestamp::from_second(time).ok());
     let zone_offsets: Vec<i32> = times.map(|time| zone.to_offset(time).seconds()).collect();
     let node = NodeSettings { dialect: server.dialect, variables: &variables, zone_offsets: &zone_offsets };
-    let mut options = "# The settings of the imported server.\n".to_owned();
+    let mut options = String::new();
     for line in compare(source, node).into_iter().filter_map(|difference| difference.line) {
-        note(&printable(&format!("as on the source: {line}")));
+        note(&printable(&format!("as on {source_name}: {line}")));
         options += &format!("{line}\n");
     }
     options

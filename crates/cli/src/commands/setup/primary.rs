@@ -1,0 +1,78 @@
+//! Finds the primary of the cluster that a new host joins, so that the host matches its site and its server's settings.
+
+use super::SetupArguments;
+use super::server::Server;
+use super::source::Source;
+use crate::contexts::{Context, Credentials};
+use crate::failure::{Failure, Outcome};
+use crate::master_secret::derive;
+use crate::output::{note, printable};
+use crate::session::{Answer, REQUEST_TIMEOUT, Session};
+use xenon_api::{NodeStatus, SourceLogin, SourceTls};
+use xenon_config::{Config, Credential, Endpoint, Name, Secret};
+
+/// The status of a running cluster's leader.
+pub(super) struct Primary(NodeStatus);
+
+impl Primary {
+    /// Returns `None` if no other listed host leads a cluster.
+    pub(super) async fn find(
+        arguments: &SetupArguments,
+        own: &Endpoint,
+        secret: &Secret,
+    ) -> Outcome<Option<Self>> {
+        let others = arguments.members.iter().chain(&arguments.replace).filter(|member| *member != own);
+        let nodes: Vec<String> = others.map(ToString::to_string).collect();
+        let context = Context { nodes, proof: Credentials::Secret(secret.clone()) };
+        let answers =
+            Session::from_context("--members", &context)?.ask_each(&context.nodes, REQUEST_TIMEOUT).await;
+        let leader = xenon_diagnosis::leader(answers.iter().filter_map(Answer::status));
+        Ok(leader.cloned().map(Self))
+    }
+
+    /// Fails if the host's site would have no effect, because the host would then vote across the link.
+    pub(super) fn check_site(&self, site: Option<&Name>) -> Outcome {
+        match (site, &self.0.site) {
+            (Some(_), None) => {
+                Err(Failure::new(format!("the primary, {}, has no site; nothing was changed", self.0.id))
+                    .hint("set server.site on the existing nodes, and restart their agents one by one"))
+            }
+            (None, Some(active)) => {
+                note(&printable(&format!(
+                    "without --site, this host gets a vote like those of site {active}; set server.site in its xenon.json"
+                )));
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Reads the server's settings as the cluster's administrator. A failure does not stop the setup, because the cluster
+    /// may need this host urgently.
+    pub(super) async fn as_source(&self, secret: &Secret, server: &Server) -> Option<Source> {
+        match self.read_settings(secret, server).await {
+            Ok(source) => Some(source),
+            Err(why) => {
+                note(&printable(&format!(
+                    "this host keeps its own server settings, because the primary's cannot be read: {why}. Compare them \
+                     afterwards: xenoncli doctor"
+                )));
+                None
+            }
+        }
+    }
+
+    async fn read_settings(&self, secret: &Secret, server: &Server) -> Result<Source, String> {
+        let address: Endpoint =
+            self.0.mysql.address.parse().map_err(|_| "its address is unknown".to_owned())?;
+        let login = SourceLogin {
+            host: address.host().to_owned(),
+            port: address.port(),
+            user: Config::default().bootstrap.admin_user,
+            password: derive(secret, Credential::AdminPassword).expose().into(),
+            tls: SourceTls::Preferred,
+            accepts_any_name: false,
+        };
+        Source::of_primary(login, server).await
+    }
+}
