@@ -11,7 +11,7 @@ use crate::logins::Logins;
 use crate::message::{FinalSet, Message, Refusal};
 use crate::position::{Led, Position};
 use crate::possible_loss::Recovery;
-use crate::record::Record;
+use crate::record::{KnownWrites, Record};
 use crate::rescue::RescueBackoff;
 use crate::reserves::AckCutoff;
 use crate::rules::{Rule, Rules};
@@ -38,8 +38,8 @@ pub struct Election {
     pub(crate) role: Role,
     /// The leader of the current term, heard or not; forgotten when the term changes.
     pub(crate) leader: Option<KnownLeader>,
-    /// F2, MariaDB: the term and the transactions of the last leader that this node followed.
-    pub(crate) last_leader_had: Option<(Term, GtidSet)>,
+    /// F2, MariaDB: like [`Record::known_writes`], but also of a leader that has not opened.
+    pub(crate) known_writes: Option<KnownWrites>,
     /// A leader was heard within the election timeout T (V1).
     pub(crate) leader_fresh: bool,
     /// Pre-votes to grant as soon as the leader is no longer fresh.
@@ -193,6 +193,7 @@ impl Election {
             id: start.id,
             rules: start.rules,
             promised: (start.record.term, start.record.vote.clone()),
+            known_writes: start.record.known_writes.clone(),
             record: start.record,
             dirty: false,
             saved_ahead: None,
@@ -200,7 +201,6 @@ impl Election {
             enabled: true,
             role: Role::Follower,
             leader: None,
-            last_leader_had: None,
             leader_fresh: false,
             deferred_pre_votes: BTreeMap::new(),
             just_started: false,

@@ -6,6 +6,7 @@ use crate::event::{LocalView, Timer};
 use crate::group::{ConfigId, GroupConfig};
 use crate::ids::{NodeId, Term};
 use crate::message::{LeaderInfo, Message};
+use crate::record::KnownWrites;
 use crate::rules::Rule;
 use crate::yielding::YieldAttempts;
 use xenon_gtid::{GtidSet, mariadb};
@@ -175,7 +176,11 @@ impl Election {
         if leader.info.observation == 0 {
             return;
         }
-        let leader_had = server.waits_for_one.then(|| (self.record.term, leader.info.received.clone()));
+        let known_writes = server.waits_for_one.then(|| KnownWrites {
+            term: self.record.term,
+            server_uuid: server.server_uuid,
+            gtids: leader.info.received.only_uuid(&server.server_uuid),
+        });
         let mut extra = server.received.subtract(&leader.info.received).without_uuid(&config.cluster);
         if let Some(own) = &leader.info.server_uuid {
             // A follower may hold what its leader has written and not yet marked executed.
@@ -189,7 +194,12 @@ impl Election {
         }
         // The leader commits empty transactions with these GTIDs as soon as it is open.
         extra = extra.subtract(&self.local.harmless);
-        self.last_leader_had = leader_had;
+        // An earlier save would delay the failover.
+        if leader.info.open && self.record.known_writes != known_writes {
+            self.record.known_writes.clone_from(&known_writes);
+            self.dirty = true;
+        }
+        self.known_writes = known_writes;
         if extra.is_empty() {
             self.suspect = None;
             return self.set_errant(GtidSet::new(), out);
@@ -224,13 +234,20 @@ impl Election {
     /// F2, MariaDB: a write on a replica stops its applier. If the leader is lost before it confirms that write as errant,
     /// this node could neither lead nor vote for another. By I2, no client was promised what that leader lacked.
     fn declare_own_writes_errant(&mut self, out: &mut Out) {
-        let (Some((term, had)), Some(server)) = (&self.last_leader_had, &self.local.server) else { return };
+        let (Some(known), Some(server)) = (&self.known_writes, &self.local.server) else { return };
         if self.leader_fresh || !server.cannot_apply || self.role != Role::Follower {
             return;
         }
-        let own = server.received.only_uuid(&server.server_uuid).subtract(had).subtract(&self.local.harmless);
+        if known.server_uuid != server.server_uuid {
+            return;
+        }
+        let own = server
+            .received
+            .only_uuid(&server.server_uuid)
+            .subtract(&known.gtids)
+            .subtract(&self.local.harmless);
         // Writes of a later term are this node's as a primary.
-        if mariadb::last_term(&own).is_some_and(|written_in| written_in <= *term) {
+        if mariadb::last_term(&own).is_some_and(|written_in| written_in <= known.term) {
             self.set_errant(self.record.errant.union(&own), out);
         }
     }

@@ -71,7 +71,7 @@ impl Election {
         self.dirty = true;
         self.role = Role::Follower;
         self.leader = None;
-        self.last_leader_had = None;
+        self.known_writes = None;
         self.leader_fresh = false;
         self.suspect = None;
         self.freezing = None;

@@ -61,7 +61,7 @@ pub use message::{Applying, FinalSet, LeaderInfo, Message, Refusal, Report, Rese
 pub use outcomes::{CommitStamp, FinalHistory, Finality};
 pub use position::{Led, Position, Recency};
 pub use read_lease::{Leading, LeaseNote, LeaseSettings, ReadLease, ReadLeases};
-pub use record::{PossibleLoss, Record};
+pub use record::{KnownWrites, PossibleLoss, Record};
 pub use rules::{Rule, Rules};
 pub use series::Series;
 pub use sites::{SiteSwitch, Sites};

@@ -49,6 +49,21 @@ pub struct Record {
     /// S3: the server has had undecided XA branches, and the other nodes know of no decision.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undecided_xa: bool,
+    /// F2, MariaDB: what the last open leader that this node followed had of this server's own writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known_writes: Option<KnownWrites>,
+}
+
+/// F2, MariaDB: the transactions of one server that a leader had. Its other writes up to that term were acknowledged to
+/// no client (I2).
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct KnownWrites {
+    /// The leader's term.
+    pub term: Term,
+    /// The server that wrote them.
+    pub server_uuid: Uuid,
+    /// The transactions.
+    pub gtids: GtidSet,
 }
 
 /// S3: a possible loss of acknowledged transactions. The node's vote counts only if all voters vote.

@@ -75,6 +75,7 @@ mod majority_lost;
 mod mariadb;
 mod mariadb_copies;
 mod mariadb_flush;
+mod mariadb_interrupted_ddl;
 mod mariadb_limits;
 mod members;
 mod mount_point;

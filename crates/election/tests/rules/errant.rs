@@ -2,6 +2,7 @@
 
 use crate::kit::*;
 use xenon_election::*;
+use xenon_gtid::{GtidSet, mariadb};
 
 /// n1 hears leader n2 of term 2, whose server holds n2:1, in its observation 9.
 fn hears_n2(received: &str) -> Node {
@@ -190,4 +191,47 @@ fn f2_node_that_did_not_vote_observes_before_following() {
     let mut node = Node::follower("n2:1");
     node.heartbeat("n3", 2, "n2:1").did_not("mysqld: follow");
     node.observe("n2:1-2").did_not("mysqld: follow");
+}
+
+/// MariaDB: returns the errant transactions of a replica that restarts with a stopped applier and hears no leader. Its
+/// server wrote up to `first_number(1) + 5` as the primary of term 1, and has now written up to `last_own`.
+fn errant_after_restart(is_leader_open: bool, last_own: u64) -> GtidSet {
+    let own_up_to = |number: u64| mariadb::set_of(&format!("0-1-{number}")).unwrap();
+    let with_own = |own: GtidSet, cannot_apply| {
+        let mut local = view("n1", "");
+        let server = local.server.as_mut().unwrap();
+        server.server_uuid = own.intervals().next().unwrap().uuid;
+        server.received = own;
+        server.waits_for_one = true;
+        server.cannot_apply = cannot_apply;
+        local
+    };
+    let replicated = own_up_to(mariadb::first_number(1) + 5);
+    let local = with_own(replicated.clone(), false);
+    let mut node = Node::start_in("n1", record(1, None, Some(three())), local.clone(), "a");
+    let info = LeaderInfo { received: replicated, open: is_leader_open, ..open_leader("n2", "", 9) };
+    node.hear(
+        "n2",
+        Message::Heartbeat { term: 2, round: 1, config: three().id, members: None, info, rank: 1 },
+    );
+    node.step(Event::Observed(Box::new(local)));
+
+    let local = with_own(own_up_to(last_own), true);
+    let mut restarted = Node::start_in("n1", node.core.record().clone(), local.clone(), "a");
+    restarted.step(Event::Observed(Box::new(local)));
+    restarted.core.record().errant.clone()
+}
+
+#[test]
+fn f2_a_write_as_a_replica_is_errant_after_a_restart_without_a_leader() {
+    let as_replica = mariadb::first_number(2) + 7;
+    let errant = errant_after_restart(true, as_replica);
+    let ranges: Vec<_> = errant.intervals().map(|it| (it.first, it.last)).collect();
+    assert_eq!(ranges, [(mariadb::first_number(1) + 6, as_replica)]);
+    assert!(errant_after_restart(false, as_replica).is_empty(), "nothing is saved during a failover");
+}
+
+#[test]
+fn f2_writes_as_a_later_primary_are_not_errant_after_a_restart() {
+    assert!(errant_after_restart(true, mariadb::first_number(3) + 7).is_empty());
 }
