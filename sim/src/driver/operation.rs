@@ -228,7 +228,6 @@ impl World {
     fn next_step(&mut self, at: usize) -> bool {
         let now = self.now;
         let server = &self.nodes[at].mysqld;
-        let is_applier_stopped = !server.applier;
         let source = server.channel.as_ref().and_then(|channel| node_of(&channel.source.host));
         let source = source.map(|source| self.nodes[source].mysqld.uuid);
         let Some(operation) = self.nodes[at].operation.as_mut() else { return false };
@@ -266,8 +265,10 @@ impl World {
         let until = match (&planned.step, &operation.purpose) {
             (Step::CloseWrites, Purpose::Quiesce(_)) => QUIESCE_TIMEOUT,
             (Step::CloseWrites, _) => operation.drain,
-            (Step::WaitApplied { .. }, Purpose::CatchUp(_)) if is_applier_stopped => APPLIER_CHECK_DELAY,
-            (Step::WaitApplied { .. }, Purpose::CatchUp(_)) => CATCH_UP_TIMEOUT,
+            (Step::WaitApplied { .. }, Purpose::CatchUp(_)) => {
+                self.queue.enqueue(now + APPLIER_CHECK_DELAY, Event::Operation { at, op: operation.id });
+                CATCH_UP_TIMEOUT
+            }
             (Step::WaitApplied { .. }, _) => APPLY_WAIT,
             (Step::WriteMarker { .. }, _) => MARKER_TIMEOUT,
             _ => STATEMENT_TIMEOUT,
@@ -349,7 +350,10 @@ impl World {
             Ok(true) => {}
         }
         let Some(operation) = &self.nodes[at].operation else { return false };
-        let late = self.now >= operation.until_us;
+        // The target of a handover looks at its applier once, as the agent does.
+        let checks_applier = matches!(operation.purpose, Purpose::CatchUp(_))
+            && self.now == operation.began_us + APPLIER_CHECK_DELAY;
+        let late = self.now >= operation.until_us || (checks_applier && !self.nodes[at].mysqld.applier);
         let Some(step) = operation.steps.front().map(|planned| planned.step.clone()) else { return false };
         if matches!(step, Step::WriteMarker { .. }) && !self.may_write_marker(at) {
             return late && self.failed(at, "too few replicas have connected in time".to_owned());
