@@ -46,6 +46,12 @@ impl World {
         }
         let config = self.nodes[at].record.as_ref().and_then(|record| record.config.as_ref());
         let Some(config) = config.filter(|_| !gtids.is_empty()) else { return };
+        let lacked_by = |node: &Node| {
+            // I6: a MariaDB replica cannot apply a FLUSH whose number it has passed.
+            let binlog = self.nodes[at].mysqld.binlog.iter();
+            let passed = binlog.filter(|tx| tx.is_empty() && node.mysqld.refuses(&tx.gtid));
+            gtids.subtract(&node.mysqld.on_disk()).subtract(&passed.map(|tx| tx.gtid).collect())
+        };
         let needs = |node: &&Node| {
             let (since, last) = node.mysqld.received;
             let steady = since + STEADY < self.now && last + STEADY > self.now;
@@ -53,10 +59,10 @@ impl World {
                 && config.members.contains_key(&node.id)
                 && node.mysqld.receiver == ReceiverState::Running
                 && steady
-                && !node.mysqld.on_disk().contains_set(gtids)
+                && !lacked_by(node).is_empty()
         };
         if let Some(node) = self.nodes.iter().find(needs) {
-            let lacks = gtids.subtract(&node.mysqld.on_disk());
+            let lacks = lacked_by(node);
             let message = format!("{} purges {lacks}, which {} still needs", self.nodes[at].id, node.id);
             self.history.violate("purge", message);
         }
