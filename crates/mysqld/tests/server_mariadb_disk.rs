@@ -167,6 +167,29 @@ async fn server_mariadb_dead_replica_position_includes_relay_logs() {
     assert_eq!(value(&replica, "(SELECT COUNT(*) FROM d.t)").await, "8");
 }
 
+/// W2: a MariaDB position would not show the hole that the rest of the log leaves.
+#[tokio::test(flavor = "multi_thread")]
+async fn server_mariadb_has_no_tail_for_a_node_that_lacks_purged_transactions() {
+    let primary = source(73, "").await;
+    let behind = position(&primary, "@@gtid_binlog_state").await;
+    primary.sql("INSERT INTO d.t (v) VALUES ('purged'); FLUSH LOCAL BINARY LOGS").await;
+    let recent = position(&primary, "@@gtid_binlog_state").await;
+    eventually("one file is left", async || {
+        let mut client = primary.client().await;
+        client.query_drop("PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY").await.unwrap();
+        client.query::<mysql_async::Row, _>("SHOW BINARY LOGS").await.unwrap().len() == 1
+    })
+    .await;
+    primary.sql("INSERT INTO d.t (v) VALUES ('kept')").await;
+    let places = primary.mysql_client.log_paths(LONG).await.unwrap();
+    kill(&primary).await;
+
+    let tail = binlog_tail_outside(&places, &recent, LIMITS).await.unwrap().expect("a tail");
+    assert_eq!(tail.count, 1);
+    let refused = binlog_tail_outside(&places, &behind, LIMITS).await;
+    assert!(matches!(refused, Err(DiskError::NotInTheFiles { .. })), "{refused:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn server_mariadb_dead_primary_has_unacknowledged_tail() {
     let mut primary = source(55, "").await;

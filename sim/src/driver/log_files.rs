@@ -54,7 +54,12 @@ impl World {
         if server.process != Process::Down {
             return Err("mysqld runs".to_owned());
         }
-        let log = &server.binlog[server.purged_until..];
+        // The header of the oldest file names the purged transactions. MariaDB's also names those of a copy.
+        let (purged, log) = server.binlog.split_at(server.purged_until);
+        let lacks_copied = server.is_mariadb && !set.contains_set(&server.purged);
+        if lacks_copied || purged.iter().any(|tx| !set.contains(&tx.gtid)) {
+            return Err("transactions that are missing elsewhere were in files that are purged".to_owned());
+        }
         Ok(log.iter().position(|tx| !set.contains(&tx.gtid)).map(|first| first + server.purged_until))
     }
 
