@@ -13,7 +13,7 @@ use super::settings::comparable;
 use super::{channel_of, decode_set, executed_sql};
 use crate::MysqlClient;
 use crate::databases::SYSTEM;
-use crate::link::{named, text};
+use crate::link::{Rows, named, text};
 use crate::literal::quoted;
 use crate::observe::{UNLOGGED, describe_filters};
 
@@ -33,6 +33,15 @@ fn statements(dialect: &Dialect) -> String {
     } else {
         ("SELECT @@global.gtid_purged", format!("SHOW {} STATUS", keywords.replica))
     };
+    format!(
+        "{}; {purged}; {}; {channels}; SHOW GLOBAL STATUS LIKE 'wsrep_cluster_size'; {OWN_ACCOUNTS}; {PLUGINS}",
+        executed_sql(dialect),
+        keywords.binlog_status,
+    )
+}
+
+/// Selects the definers of all stored objects, and the size of all tables. A server may have to open every table.
+fn inventory_statements(_: &Dialect) -> String {
     let definers =
         [("ROUTINES", "ROUTINE"), ("TRIGGERS", "TRIGGER"), ("EVENTS", "EVENT"), ("VIEWS", "TABLE")].map(
             |(table, kind)| {
@@ -42,10 +51,7 @@ fn statements(dialect: &Dialect) -> String {
             },
         );
     format!(
-        "{}; {purged}; {}; {channels}; SHOW GLOBAL STATUS LIKE 'wsrep_cluster_size'; {OWN_ACCOUNTS}; {PLUGINS}; {}; \
-         SELECT SUM(DATA_LENGTH), SUM(INDEX_LENGTH) FROM information_schema.TABLES WHERE TABLE_SCHEMA NOT IN ({SYSTEM})",
-        executed_sql(dialect),
-        keywords.binlog_status,
+        "{}; SELECT SUM(DATA_LENGTH), SUM(INDEX_LENGTH) FROM information_schema.TABLES WHERE TABLE_SCHEMA NOT IN ({SYSTEM})",
         definers.join(" UNION "),
     )
 }
@@ -53,6 +59,11 @@ fn statements(dialect: &Dialect) -> String {
 fn global_privileges(grants: &[String]) -> BTreeSet<String> {
     let global = grants.iter().filter_map(|grant| grant.strip_prefix("GRANT ")?.split_once(" ON *.* TO "));
     global.flat_map(|(list, _)| list.split(',')).map(|name| name.trim().to_owned()).collect()
+}
+
+/// Returns a column of the first row, or 0 if it is missing or NULL.
+fn number(rows: Option<&Rows>, column: usize) -> u64 {
+    rows.and_then(|rows| text(rows.first()?, column)?.parse().ok()).unwrap_or(0)
 }
 
 fn account_of(row: &Row) -> ImportAccount {
@@ -84,6 +95,23 @@ impl MysqlClient {
     /// Describes this server as the source or the target of an import. If the account lacks privileges, only those and
     /// the variables are filled in.
     pub async fn import_facts(&self, deadline: Duration) -> Result<ImportFacts, SqlError> {
+        let mut facts = self.import_settings(deadline).await?;
+        if !facts.missing_privileges().is_empty() {
+            return Ok(facts);
+        }
+        let sets = self.query_once(WHAT, inventory_statements, deadline).await?;
+        let definers = sets.first().into_iter().flatten().filter_map(|row| text(row, 0));
+        let exists =
+            |definer: &String| facts.accounts.iter().any(|it| format!("{}@{}", it.user, it.host) == *definer);
+        facts.missing_definers = definers.filter(|it| !exists(it)).collect();
+        facts.row_bytes = number(sets.get(1), 0);
+        facts.index_bytes = number(sets.get(1), 1);
+        facts.databases = self.databases(DATABASES_MAX, deadline).await?.names;
+        Ok(facts)
+    }
+
+    /// As [`MysqlClient::import_facts`], but without the databases, sizes and definers, which are costly to read.
+    pub async fn import_settings(&self, deadline: Duration) -> Result<ImportFacts, SqlError> {
         let settings = self.settings(deadline).await?;
         let mut facts = ImportFacts {
             dialect: settings.dialect(),
@@ -110,25 +138,16 @@ impl MysqlClient {
         }
         let sets = self.query_once(WHAT, statements, deadline).await?;
         let rows = |index: usize| sets.get(index).into_iter().flatten();
-        let number = |index: usize, column: usize| -> u64 {
-            rows(index).next().and_then(|row| text(row, column)?.parse().ok()).unwrap_or(0)
-        };
         facts.executed = decode_set(rows(0).next())?;
         facts.purged = decode_set(rows(1).next())?;
         if let Some(row) = rows(2).next() {
             facts.filters = describe_filters(|name| named(row, &[name]), &UNLOGGED);
         }
         facts.replicates_from = rows(3).find(is_started).map(|row| channel_of(row).from.to_string());
-        facts.galera_nodes = u32::try_from(number(4, 1)).unwrap_or(u32::MAX);
+        facts.galera_nodes = u32::try_from(number(sets.get(4), 1)).unwrap_or(u32::MAX);
         facts.accounts = rows(5).map(account_of).collect();
         facts.plugins = rows(6).filter_map(|row| text(row, 0)).collect();
-        let exists =
-            |definer: &String| facts.accounts.iter().any(|it| format!("{}@{}", it.user, it.host) == *definer);
-        facts.missing_definers = rows(7).filter_map(|row| text(row, 0)).filter(|it| !exists(it)).collect();
-        facts.row_bytes = number(8, 0);
-        facts.index_bytes = number(8, 1);
         self.add_settings(&mut facts, deadline).await?;
-        facts.databases = self.databases(DATABASES_MAX, deadline).await?.names;
         Ok(facts)
     }
 }

@@ -26,7 +26,7 @@ const OF_THE_HOST: &str = "\
     *_cache* key_buffer_size aria_* *_threads *_instances thread_* open_files_limit performance_schema* temptable_* \
     innodb_buffer_pool_* innodb_dedicated_server innodb_log_* innodb_redo_log_* innodb_undo_* innodb_flush* \
     innodb_doublewrite* innodb_io_capacity* innodb_max_dirty_* innodb_numa_* innodb_open_files innodb_use_* \
-    innodb_page_cleaners innodb_force_* innodb_fast_shutdown innodb_monitor_* innodb_ft_aux_table";
+    innodb_page_cleaners innodb_adaptive_hash_index_cells innodb_force_* innodb_fast_shutdown innodb_monitor_* innodb_ft_aux_table";
 
 /// The settings that change results or logins. They are compared even at their defaults, which differ between series.
 const VISIBLE: &str = "\

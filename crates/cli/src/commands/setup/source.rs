@@ -62,7 +62,7 @@ impl Source {
 
 async fn facts_of(login: SourceLogin) -> Result<ImportFacts, String> {
     let client = MysqlClient::of_source(&settle_tls(login).await);
-    let facts = Box::pin(client.import_facts(FACTS_TIMEOUT)).await.map_err(|error| match error {
+    let facts = Box::pin(client.import_settings(FACTS_TIMEOUT)).await.map_err(|error| match error {
         SqlError::Unreachable { cause, .. } | SqlError::AccessDenied { message: cause, .. } => cause,
         error => error.to_string(),
     })?;
