@@ -61,7 +61,7 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
     let mut options = options_of_release(RELEASE, 3)?;
     options.has_client_ports = true;
     let cluster = LocalCluster::create(options)?;
-    let (encrypted, plain) = (0, 1);
+    let (plain, encrypted) = (0, 1);
     let data = cluster.node(encrypted)?.data();
     create_certificate(&data)?;
     configure(&cluster, "client.tls-cert", |_, _| serde_json::json!(data.join("server-cert.pem")))?;
@@ -69,6 +69,16 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
     cluster.serve(COMES_UP).await?;
     let story = Story::of(cluster).await?;
     let cluster = &story.cluster;
+
+    // An XA transaction that is not prepared yet aborts a switchover.
+    lead_from(&story, plain, "TCP/IP").await?;
+    let mut client = Sql::connect(&cluster.node(plain)?, &cluster.accounts().app).await?;
+    client.run("CREATE TABLE app.xa (id INT PRIMARY KEY)", HEALS).await?;
+    client.run("XA START 'a'; INSERT INTO app.xa VALUES (1); XA END 'a'", HEALS).await?;
+    story.hand_over(plain, encrypted).await?;
+    story.event(plain, "1 XA transaction(s) are open", Instant::now(), HEALS).await?;
+    story.wait_for_writes().await?;
+    client.run("XA COMMIT 'a' ONE PHASE", HEALS).await?;
 
     // A session at the client port keeps its state. The switchover also tests the agent's own login to its target.
     lead_from(&story, plain, "TCP/IP").await?;
@@ -79,14 +89,9 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
     ensure!(state == Some((7, cluster.node(encrypted)?.server_id)), "{state:?}");
     timeout(HEALS, session.disconnect()).await??;
 
-    // An XA transaction that is not prepared yet aborts a switchover.
-    let mut client = Sql::connect(&cluster.node(encrypted)?, &cluster.accounts().app).await?;
-    client.run("CREATE TABLE app.xa (id INT PRIMARY KEY)", HEALS).await?;
-    client.run("XA START 'a'; INSERT INTO app.xa VALUES (1); XA END 'a'", HEALS).await?;
-    story.hand_over(encrypted, plain).await?;
-    story.event(encrypted, "1 XA transaction(s) are open", Instant::now(), HEALS).await?;
-    story.wait_for_writes().await?;
-    client.run("XA COMMIT 'a' ONE PHASE", HEALS).await?;
+    // Such a primary can overlook an acknowledgement, so a switchover away from it can be given up.
+    let warning = story.doctor_warning(encrypted, "replication-tls", HEALS).await?;
+    ensure!(warning.contains("can overlook an acknowledgement"), "{warning}");
 
     // Both candidates have a client whose lock stops the applier.
     let mut holders = Vec::new();
@@ -96,6 +101,7 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
         holder.run("LOCK TABLES app.xa READ", HEALS).await?;
         holders.push(holder);
     }
+    let mut client = Sql::connect(&cluster.node(encrypted)?, &cluster.accounts().app).await?;
     client.run("INSERT INTO app.xa VALUES (2)", HEALS).await?;
     let fault = strike(cluster.mysqld(encrypted)?, Signal::KILL)?;
     story.taken_over(fault, HEALS).await?;

@@ -10,6 +10,9 @@ use xenon_plan::{ServerSettings, SqlError};
 
 const CHECK: &str = "replication-tls";
 const ENABLE_TLS: &str = "give every server a certificate (ssl_cert, ssl_key) and set replication.ssl; see docs/install/security.md";
+const DELAYED_ACKNOWLEDGEMENTS: &str = "this server's TLS library (yaSSL) can overlook an acknowledgement: on a primary, a \
+     commit then waits until the next commit, and a switchover can fail";
+const LEAVE_YASSL: &str = "upgrade to MySQL 5.7.28 or later, or set replication.ssl to false";
 
 pub(super) async fn check(context: &Context, settings: &ServerSettings) -> Findings {
     let mut found = Findings::default();
@@ -30,7 +33,19 @@ pub(super) async fn check(context: &Context, settings: &ServerSettings) -> Findi
             "run xenoncli doctor again",
         ),
     }
+    if context.replication_tls.is_on() && uses_yassl(settings) {
+        found.add(CHECK, Level::Warn, DELAYED_ACKNOWLEDGEMENTS, LEAVE_YASSL);
+    }
     found
+}
+
+/// Returns whether the server offers TLS through yaSSL. Its primary waits on the replica's socket while an
+/// acknowledgement already lies in yaSSL's buffer (seen on 5.7.20).
+fn uses_yassl(settings: &ServerSettings) -> bool {
+    let variable = |name: &str| settings.variables.get(name).map_or("", String::as_str);
+    settings.dialect().may_use_yassl()
+        && variable("have_ssl") == "YES"
+        && !variable("tls_version").contains("TLSv1.2")
 }
 
 /// Returns whether the running receiver's connection is encrypted, with a description.
