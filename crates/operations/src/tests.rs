@@ -167,6 +167,19 @@ fn detects_blockers() {
 }
 
 #[test]
+fn a_standby_member_may_change_its_source_during_a_step() {
+    let mut leader = leader();
+    leader.members[2].standby = true;
+    let mut standby = replica(THIRD);
+    standby.mysql.replication.as_mut().expect("a replica").io_running = false;
+    let answers = [leader, replica(SECOND), standby].map(there);
+    let is_transient =
+        |settling| blocker::first(&answers, FIRST, settling, &Unfit::new()).map(|blocker| blocker.transient);
+    assert_eq!(is_transient(Settling::Node(SECOND)), Some(true));
+    assert_eq!(is_transient(Settling::Nobody), Some(false));
+}
+
+#[test]
 fn restart_must_not_stall_commits() {
     let of = |answers: &[Answer]| commits_would_stall(answers, THIRD);
     assert_eq!(of(&cluster(0, |_| {})), None);

@@ -101,6 +101,22 @@ fn nightly_restarts_of_other_agents_do_not_depose_the_primary() -> Result<()> {
     })
 }
 
+/// The restart of a voter makes the standby members change their source.
+#[test]
+fn nightly_rolling_restart_passes_through_both_sites() -> Result<()> {
+    on_two_sites(options_of(Flavor::MariaDb, 0)?, async |sites| {
+        let cluster = &sites.cluster;
+        let old_leader = sites.wait_for_active(EAST).await?;
+        xenoncli(cluster, old_leader, &["rolling", "restart", "--yes"])?;
+        sites.wait_for_active(EAST).await?;
+        for node in 0..6 {
+            let starts = cluster.status(node).await?.mysqld.starts;
+            ensure!(starts == 2, "node{} has started its server {starts} times", node + 1);
+        }
+        sites.end().await
+    })
+}
+
 async fn expect_no_copy(cluster: &LocalCluster, nodes: impl Iterator<Item = usize>) -> Result<()> {
     for node in nodes {
         let job = cluster.status(node).await?.job;

@@ -4,6 +4,7 @@ use crate::{Answer, leader};
 use std::collections::BTreeMap;
 use xenon_api::{Code, NodeStatus};
 use xenon_diagnosis::{NotReady, not_ready, text};
+use xenon_election::NodeId;
 
 /// The servers that are still recovering from the last step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,10 +18,12 @@ pub(crate) enum Settling<'a> {
 }
 
 impl Settling<'_> {
-    fn includes(self, node: &str) -> bool {
+    /// A standby member replicates from a voter, so a step on another node can change its source.
+    fn includes(self, node: &NodeId, primary: &NodeStatus) -> bool {
+        let is_standby = primary.members.iter().any(|member| member.id == *node && member.standby);
         match self {
             Settling::Nobody => false,
-            Settling::Node(settling) => settling == node,
+            Settling::Node(settling) => settling == node.as_str() || is_standby,
             Settling::Everybody => true,
         }
     }
@@ -74,7 +77,7 @@ pub(crate) fn first(answers: &[Answer], wanted: &str, settling: Settling, unfit:
     if let Some(degraded) = statuses().find_map(|status| status.warning(Code::Degraded)) {
         return Some(Blocker { text: degraded.message, transient: is_under_way });
     }
-    statuses().find_map(|status| node_blocker(status, primary, settling.includes(status.id.as_str()), unfit))
+    statuses().find_map(|status| node_blocker(status, primary, settling.includes(&status.id, primary), unfit))
 }
 
 fn node_blocker(status: &NodeStatus, primary: &NodeStatus, settles: bool, unfit: &Unfit) -> Option<Blocker> {
