@@ -164,8 +164,10 @@ async fn reports_outage_without_election() -> Result<()> {
         let status = story.cluster.status(leader).await.ok()?;
         (status.mysql.writable && status.outage.is_none()).then_some(status)
     };
-    let status = story.cluster.wait_until(HEALS, "clients can write again", over).await?.value;
+    story.cluster.wait_until(HEALS, "clients can write again", over).await?;
     let report = wait_for_report(&story.cluster, leader, |it| it.head.cause.contains("no majority")).await?;
+    // The server can be writable just before the agent completes the report.
+    let status = story.cluster.status(leader).await?;
     println!("{}", xenoncli(&story.cluster, leader, &["failover", "show"])?);
     let ReportHead { kind, old_primary, outage_at_most_ms, cause, .. } = &report.head;
     ensure!(*kind == ReportKind::Start && old_primary.as_ref() == Some(&name), "{report:?}");
