@@ -76,7 +76,7 @@ pub use old_data::{OldData, QuarantineError, quarantine_old_data};
 pub use scratch::events::disable_events_in;
 pub use scratch::record::ServerRecord;
 pub use scratch::stall::{StallWatch, UNTIL_STALLED};
-pub use scratch::{Scratch, ScratchGuard, ScratchOptions};
+pub use scratch::{Scratch, ScratchOptions};
 pub use stream::child::kill_tools_of;
 pub use stream::error::StreamError;
 pub use stream::finalize::{finalize_copy, remove_non_data_files};

@@ -17,8 +17,8 @@ use crate::swap::steps::{all_entries, data_entries};
 use crate::task::blocking;
 use crate::work_dir::sync_dir;
 use crate::{
-    CopyError, Layout, Scratch, ScratchGuard, ScratchOptions, Swap, SwapState, WorkDir, chown_like,
-    chown_to_server, copy_node_files, sync_all,
+    CopyError, Layout, Scratch, ScratchOptions, Swap, SwapState, WorkDir, chown_like, chown_to_server,
+    copy_node_files, sync_all,
 };
 
 /// Part of the work directory's name.
@@ -60,7 +60,6 @@ impl NewData {
     pub async fn create(options: &MysqldOptions, accounts: &[Administrator]) -> Result<Self, CopyError> {
         let mysqld = options.clone();
         let new = blocking(move || Self::open(&mysqld)).await?;
-        let _guard = ScratchGuard(new.work.path().to_owned());
         let data = new.work.path().join(DATA);
         let options = ScratchOptions::new(options.clone(), new.work.clone(), BUFFER_POOL_MIB);
         let scratch = Scratch::start_new(&options, &data, STEP_TIMEOUT).await?;

@@ -175,13 +175,10 @@ async fn nightly_server_scratch_server_receives_clone_and_is_cleaned_up() {
     check_complete(&to).unwrap();
     let pid = scratch.mysqld().pid();
 
-    // The agent crashes: the handle is lost, the process is not. Its successor finds and ends it.
     drop(scratch);
-    assert!(Path::new(&format!("/proc/{pid}")).exists());
-    assert!(Scratch::kill_stale(work.path()).await.unwrap());
-    assert!(!Scratch::kill_stale(work.path()).await.unwrap());
     eventually("gone", || async { !Path::new(&format!("/proc/{pid}")).exists() }).await;
-    // A scratch server is also found after its directory was removed.
+    assert!(!Scratch::kill_stale(work.path()).await.unwrap());
+    // The server that an older agent has left is found, even after its directory was removed.
     let scratch = Scratch::start_empty(&options, MINUTE).await.unwrap();
     // The server creates files during the removal.
     eventually("removed", || async { work.clear("scratch-data").is_ok() }).await;

@@ -3,7 +3,7 @@
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
-use xenon_backup::{Scratch, ScratchGuard, WorkDir};
+use xenon_backup::{Scratch, WorkDir};
 
 use crate::RestoreError;
 use crate::error::{Result, blocking, io_error};
@@ -11,7 +11,7 @@ use crate::error::{Result, blocking, io_error};
 /// Space that a restore leaves free, because a production server may share the disk.
 const RESERVED_BYTES: u64 = 128 << 20;
 
-/// A locked directory. Dropping it kills its server and removes its files in the background.
+/// A locked directory. Dropping it removes its files in the background.
 #[derive(Debug)]
 pub struct Workspace {
     pub(crate) dir: WorkDir,
@@ -85,7 +85,6 @@ impl Workspace {
 impl Drop for Workspace {
     fn drop(&mut self) {
         let Some(lock) = self.lock.take() else { return };
-        drop(ScratchGuard(self.dir.path().to_owned()));
         let dir = self.dir.clone();
         std::thread::spawn(move || {
             if let Err(error) = dir.remove() {

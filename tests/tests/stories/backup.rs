@@ -1,6 +1,7 @@
 //! Backup and restore with CLONE: verification, refusals, cancellation and crashes.
 
 use anyhow::{Context, Result, anyhow, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use xenon_api::{JobKind, JobPhase, JobState, Request};
@@ -298,6 +299,32 @@ async fn nightly_aborted_backup_is_removed_and_restore_needs_force() -> Result<(
         .find(|entry| text(entry.file_name().as_encoded_bytes()).contains("xenon-old"));
     ensure!(kept.is_some_and(|kept| kept.path().join("ibdata1").exists()), "the old data is beside it");
     story.end(2, Vec::new()).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn temporary_server_ends_with_killed_agent() -> Result<()> {
+    let (story, leader) = Story::begin_on_any_family(1).await?;
+    let dir = tempfile::tempdir()?;
+    let to = format!("--to={}", dir.path().join("backup").display());
+    run_cli(&story, leader, &["backup", &to, "--detach"]).await?;
+    let find = async || xenon_mysqld::find_all_below(dir.path()).pop();
+    let server = story.cluster.wait_until(HEALS, "a server verifies the backup", find).await?.value;
+    // A stopped server cannot finish its work, and so end by itself.
+    let pid = Pid::from_raw(server.pid()).context("a process ID")?;
+    kill_process(pid, Signal::STOP)?;
+
+    story.cluster.kill_agent(leader)?;
+    let outcome = server.gone(HEALS).await;
+    if outcome.is_err() {
+        server.kill()?;
+    }
+    outcome.context("the temporary server has outlived its agent")?;
+
+    story.cluster.start_agent(leader)?;
+    story.job(leader, "the backup is cleaned up", HEALS, |job| job.state == JobState::Failed).await?;
+    ensure!(std::fs::read_dir(dir.path())?.next().is_none(), "the incomplete backup is left");
+    story.end(0, Vec::new()).await?;
     Ok(())
 }
 

@@ -335,7 +335,6 @@ async fn load_plugin(mysql_client: &MysqlClient) -> Result<(), CopyError> {
     Ok(())
 }
 
-/// A scratch server that is left behind by a cancel is ended by [`abandon_backup`].
 async fn verification_step<T>(
     cancel: watch::Receiver<bool>,
     work: impl Future<Output = Result<T, CopyError>>,

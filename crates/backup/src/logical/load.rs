@@ -30,7 +30,7 @@ pub(super) const PLACEHOLDER_TABLE: &str = "xenon_invalid_view";
 pub(super) const NO_CHECKS: &str = "SET foreign_key_checks = 0, innodb_strict_mode = 0, lock_wait_timeout = 300 \
      /*M! , check_constraint_checks = 0 */";
 
-/// A logical copy that is being loaded. After a failure, [`Scratch::kill_stale`] ends its server.
+/// A logical copy that is being loaded. Dropping it kills its server.
 #[derive(Debug)]
 pub struct Load {
     scratch: Scratch,

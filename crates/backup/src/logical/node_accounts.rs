@@ -15,7 +15,7 @@ use super::definition::Definition;
 use super::rows::RowFormat;
 use crate::backup_dir::files::tidy;
 use crate::task::blocking;
-use crate::{CopyError, Scratch, ScratchGuard, ScratchOptions};
+use crate::{CopyError, Scratch, ScratchOptions};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
 /// The tables whose rows belong to the account in their columns `User` and `Host`, on either family.
@@ -46,7 +46,6 @@ pub async fn keep_node_accounts(
 ) -> Result<(), CopyError> {
     let mut node = Server::of(node).await?.connect().await?;
     let statements = statements(&mut node, kept).await?;
-    let _guard = ScratchGuard(options.work.path().to_owned());
     let scratch = Box::pin(Scratch::start_for_replay(options, data, 1, random, TIMEOUT)).await?;
     scratch.disable_events().await?;
     let mut copy = Server::of(scratch.mysql_client()).await?.connect().await?;

@@ -21,7 +21,7 @@ use super::objects::Objects;
 use super::snapshot::{DonorSnapshot, groups};
 use super::worker::Worker;
 use crate::task::blocking;
-use crate::{CopyError, Layout, Scratch, ScratchGuard, ScratchOptions, ServerRecord, WorkDir};
+use crate::{CopyError, Layout, Scratch, ScratchOptions, ServerRecord, WorkDir};
 
 const WORK: &str = "xenon-trial";
 const BUFFER_POOL_MIB: u32 = 64;
@@ -100,7 +100,6 @@ pub async fn rehearse_definitions(
     let has_zones = sets.get(1).is_some_and(|rows| !rows.is_empty());
 
     let work = open_work_dir(mysqld.clone()).await?;
-    let _guard = ScratchGuard(work.path().to_owned());
     let options =
         ScratchOptions { record: Some(record), ..ScratchOptions::new(mysqld, work.clone(), BUFFER_POOL_MIB) };
     let rehearse = async {

@@ -10,7 +10,7 @@ use xenon_plan::primary_tasks::EventState;
 
 use crate::backup_dir::files::tidy;
 use crate::task::blocking;
-use crate::{CopyError, Scratch, ScratchGuard, ScratchOptions, strip_identity};
+use crate::{CopyError, Scratch, ScratchOptions, strip_identity};
 
 const TIMEOUT: Duration = Duration::from_secs(300);
 const ENABLED: &str =
@@ -53,7 +53,6 @@ pub async fn disable_events_in(
     data: &Path,
     random: u128,
 ) -> Result<Vec<String>, CopyError> {
-    let _guard = ScratchGuard(options.work.path().to_owned());
     let scratch = Box::pin(Scratch::start_for_replay(options, data, 1, random, TIMEOUT)).await?;
     let names = scratch.disable_events().await?;
     scratch.remove_replay_account(TIMEOUT).await?;

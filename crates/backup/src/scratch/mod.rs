@@ -6,6 +6,7 @@
 pub(crate) mod arguments;
 pub(crate) mod events;
 mod initialize;
+mod process;
 pub(crate) mod record;
 mod replay;
 pub(crate) mod stall;
@@ -21,6 +22,7 @@ use xenon_mysql::{MysqlClient, MysqlClientOptions, Secret, ServerFacts};
 use xenon_mysqld::{ExitRecord, Mysqld, MysqldOptions, SafeSection, find_all_below, spawn};
 
 use crate::scratch::arguments::{Invocation, prepare, socket};
+use crate::scratch::process::OwnedMysqld;
 use crate::task::blocking;
 use crate::work_dir::sync_dir;
 use crate::{CopyError, Keyring, ServerRecord, StallWatch, WorkDir, memory};
@@ -54,27 +56,13 @@ impl ScratchOptions {
     }
 }
 
-/// A running scratch server. Dropping it leaves it running: [`Scratch::kill_stale`] finds it. Each `deadline` is the time
+/// A running scratch server. It is killed when this value is dropped or the program ends. Each `deadline` is the time
 /// for which the server may do no work.
 #[derive(Debug)]
 pub struct Scratch {
-    mysqld: Mysqld,
+    mysqld: OwnedMysqld,
     mysql_client: MysqlClient,
     data: PathBuf,
-}
-
-/// Kills the scratch servers below a directory when it is dropped, so that none outlives cancelled work.
-#[derive(Debug)]
-pub struct ScratchGuard(pub PathBuf);
-
-impl Drop for ScratchGuard {
-    fn drop(&mut self) {
-        for server in find_all_below(&self.0) {
-            if let Err(error) = server.kill() {
-                tracing::warn!(%error, pid = server.pid(), "cannot kill a scratch mysqld");
-            }
-        }
-    }
 }
 
 impl Scratch {
@@ -244,7 +232,8 @@ impl Scratch {
         kill(&self.mysqld).await
     }
 
-    /// Kills every mysqld that a crashed agent has left below `dir`. Returns whether there was one.
+    /// Kills every mysqld below `dir`, such as one that an older agent has left, and waits for their exit. Returns whether
+    /// there was one.
     pub async fn kill_stale(dir: &Path) -> Result<bool, CopyError> {
         let below = dir.to_owned();
         let stale = blocking(move || Ok(find_all_below(&below))).await?;
@@ -273,7 +262,10 @@ async fn kill(mysqld: &Mysqld) -> Result<(), CopyError> {
     mysqld.gone(EXIT_TIMEOUT).await.map_err(|error| CopyError::io("cannot end", &path, error))
 }
 
-fn run(options: &ScratchOptions, Invocation { arguments, zone }: Invocation) -> Result<Mysqld, CopyError> {
+fn run(
+    options: &ScratchOptions,
+    Invocation { arguments, zone }: Invocation,
+) -> Result<OwnedMysqld, CopyError> {
     memory::require("starting a temporary mysqld", options.buffer_pool_mib)?;
     let work = options.work.path();
     let path = work.join(OUTPUT_FILE);
@@ -285,6 +277,7 @@ fn run(options: &ScratchOptions, Invocation { arguments, zone }: Invocation) -> 
     let length = std::fs::metadata(&log).map_or(0, |meta| meta.len());
     let environment = zone.map(SafeSection::with_time_zone).unwrap_or_default();
     let mysqld = spawn(&options.mysqld.mysqld, &arguments, out, err, (log, length), &environment)?;
+    let mysqld = OwnedMysqld::new(mysqld);
     memory::guard(&mysqld);
     Ok(mysqld)
 }

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use xenon_api::{EventKind, JobState, JobStatus, Request, RestoreOptions};
 use xenon_archive::{Archive, Location};
-use xenon_backup::ScratchGuard;
 use xenon_plan::retry::pause_after;
 use xenon_restore::{Phase, Plan, Progress, RestoredServer, Selection, Target, Workspace};
 
@@ -57,8 +56,6 @@ fn describe(Progress { phase, done, total }: Progress) -> String {
 }
 
 async fn attempt(context: Arc<Context>, from: String, progress: watch::Sender<Progress>) {
-    // An exiting agent drops this task, but not those of the store's runtime.
-    let _guard = ScratchGuard(context.config.backup_work_dir().join(WORK_DIR));
     let began = Instant::now();
     let result = isolated(Box::pin(restore(Arc::clone(&context), from, progress))).await;
     let failures = FAILURES_COUNTED_MAX.min(context.bootstrap.restore.borrow().failures + 1);
