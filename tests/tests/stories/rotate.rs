@@ -101,6 +101,9 @@ async fn rotates_under_writes(flavor: Flavor) -> Result<()> {
     expect_logins(cluster, &new, &old).await?;
     ensure!(cluster.status(leader).await.is_err(), "the old secret is accepted");
     story.wait_for_output(leader, &["status"], "HEALTHY").await?;
+    // The doctor logs in to the other servers, and these agents have started with the old password.
+    let doctor = String::from_utf8(story.xenoncli(leader, &["doctor"]).await?.stdout)?;
+    ensure!(doctor.contains(" passed") && !doctor.contains("cannot log in"), "{doctor}");
     let mut leaks: Vec<_> = new.iter().map(|it| (it.user.clone(), it.password.clone())).collect();
     leaks.push(("the cluster".to_owned(), SECRET.to_owned()));
     for node in cluster.nodes() {

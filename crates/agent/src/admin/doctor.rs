@@ -20,11 +20,11 @@ use xenon_api::{
 };
 use xenon_backup::{Tool, find_backup_tools};
 use xenon_channel::ChannelError;
-use xenon_config::{Config, Endpoint};
+use xenon_config::{Config, Credential, Endpoint};
 use xenon_diagnosis::doctor::connectivity::AgentSilence;
 use xenon_diagnosis::doctor::{self as checks, CheckContext, Findings};
 use xenon_election::NodeId;
-use xenon_mysql::{Secret, peer_grants};
+use xenon_mysql::peer_grants;
 use xenon_mysqld::MysqldOptions;
 use xenon_node::Snapshot;
 use xenon_plan::import::settings::noticeable;
@@ -253,9 +253,16 @@ impl DoctorRun {
                 cause: format!("the name service did not answer within {} s", SERVER_TIMEOUT.as_secs()),
             })?;
         }
-        let account = &self.context.config.replication;
-        let password = Secret::from(account.passwd.expose());
-        peer_grants(host, port, &account.user, &password, &self.context.replication_tls, SERVER_TIMEOUT).await
+        let (user, tls) = (&self.context.replication_user, &self.context.replication_tls);
+        let mut grants = Ok(Vec::new());
+        // During a rotation, the server may change its password before or after this agent does.
+        for password in self.context.credentials.passwords(Credential::ReplicationPassword) {
+            grants = peer_grants(host, port, user, &password, tls, SERVER_TIMEOUT).await;
+            if !matches!(grants, Err(SqlError::AccessDenied { .. })) {
+                break;
+            }
+        }
+        grants
     }
 
     async fn host(&self, settings: Option<&ServerSettings>) -> Result<checks::Host, HostError> {
