@@ -162,7 +162,15 @@ impl<'a> Cluster<'a> {
                 findings.push(setup(member, text));
             }
         }
+        let names: Vec<&str> = by_site(leader).into_iter().map(|(site, _)| site).collect();
         for (site, members) in by_site(leader).into_iter().filter(|(site, _)| *site != known.active) {
+            if let Some(other) = names.iter().find(|name| **name != site && name.eq_ignore_ascii_case(site)) {
+                let text = format!(
+                    "{site} and {other} are two sites, whose names differ only by case; correct server.site, and restart the agents"
+                );
+                findings
+                    .push(Finding::of_cluster(State::Attention, Code::SiteSetup.warning(text).about(site)));
+            }
             if members.iter().all(|member| member.standing == Standing::Idle && !member.standby) {
                 let command =
                     Command::GiveVotes { nodes: members.iter().map(|it| it.id.to_string()).collect() };

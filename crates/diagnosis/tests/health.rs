@@ -310,7 +310,8 @@ fn a_site_that_still_has_votes_is_not_called_a_standby() {
 #[test]
 fn a_site_setting_without_effect_is_reported() {
     type Change = fn(&mut [NodeStatus]);
-    let table: [(Change, &str); 4] = [
+    let table: [(Change, &str); 5] = [
+        (|all| all[0].members[3].site = Some("East".to_owned()), "differ only by case"),
         (|all| all[1].site = None, "has no server.site"),
         (|all| all[0].sites = None, "has no effect"),
         (|all| all[0].members[3].standing = all[0].members[0].standing, "keeps its vote"),
