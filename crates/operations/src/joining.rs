@@ -147,8 +147,11 @@ fn unlisted_leaders(answers: &[Answer]) -> Vec<String> {
     Vec::from_iter(unlisted.map(ToString::to_string).collect::<BTreeSet<_>>())
 }
 
-/// Fails if a member runs with another secret, because waiting cannot form that cluster.
-fn require_same_secret(answers: &[Answer]) -> Outcome {
+/// Checks the secrets of the members that have answered.
+///
+/// # Errors
+/// A member runs with another secret, so waiting cannot form that cluster.
+pub fn require_same_secret(answers: &[Answer]) -> Outcome {
     let has_another = |failure: &Failure| failure.silence() == Some(&Silence::WrongSecret);
     let Some(answer) = answers.iter().find(|answer| answer.status.as_ref().is_err_and(has_another)) else {
         return Ok(());

@@ -171,7 +171,7 @@ fn variables(answers: &[Answered], add: &mut impl FnMut(&str, Level, String, &st
     names.remove("lower_case_table_names");
     let series_of = |facts: &NodeFacts| Dialect::parse(&facts.mysql_version).map(|it| it.version.series());
     let hint = "set one value in the option file of every node, and restart mysqld; otherwise applications meet \
-                another server after a failover";
+                another server after a failover. The file of mysql.defaults-file can override those that it includes";
     for series in all().map(series_of).collect::<BTreeSet<_>>() {
         for name in &names {
             let value = |facts: &NodeFacts| {

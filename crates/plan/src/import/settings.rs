@@ -99,6 +99,19 @@ pub fn compare(source: &ImportFacts, node: NodeSettings) -> Vec<Difference> {
     variables.chain(compare_zones(source, node)).chain(compare_name_lookups(source, node)).collect()
 }
 
+/// Lists the differences between a primary and a node that joins it. These include the limits that the primary has lowered,
+/// because the members of a cluster take turns.
+pub fn compare_members(primary: &ImportFacts, node: NodeSettings) -> Vec<Difference> {
+    let lowered = LIMITS.split_ascii_whitespace().filter_map(|name| {
+        let wanted = primary.variables.get(name)?;
+        let actual = node.variables.get(name)?;
+        let is_lower = is_chosen(primary, name) && number(wanted) < number(actual);
+        let what = format!("{name} is '{wanted}' on the primary, and '{actual}' on the node");
+        is_lower.then(|| with_line(name, what, option_line(name, wanted)))
+    });
+    compare(primary, node).into_iter().chain(lowered).collect()
+}
+
 /// Returns the settings that the source has chosen and the node does not know, such as those of plugins.
 pub(super) fn unknown_to<'a>(node: &ImportFacts, source: &'a ImportFacts) -> Vec<&'a String> {
     let chosen = source.chosen.iter().flatten().filter(|name| source.variables.contains_key(*name));

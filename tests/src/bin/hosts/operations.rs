@@ -11,6 +11,12 @@ use xenon_tests::STATEMENT_TIMEOUT;
 use xenon_tests::workload::Deployment;
 
 const LOCAL_CLIENT: &str = "mysql --defaults-file=/etc/mysql/xenon-local.cnf";
+/// Sets an option in the distribution's file that setup has chosen too.
+const TUNE: &str =
+    r"sed -i --follow-symlinks '1i [mysqld]\ninnodb_buffer_pool_size = 768M' /etc/mysql/my.cnf";
+const UNDO_TUNING: &str = "sed -i --follow-symlinks 1,2d /etc/mysql/my.cnf";
+const TUNED_POOL_BYTES: u64 = 768 << 20;
+const SETUP_POOL_BYTES: u64 = 1 << 30;
 
 pub(crate) async fn rotate(cluster: &mut Cluster) -> Result<()> {
     let rotate = documented("install/security.md", "xenoncli rotate --secret-file")?;
@@ -115,11 +121,18 @@ pub(crate) async fn replace_host(cluster: &mut Cluster) -> Result<()> {
     lost.control("destroy", &[]).await?;
     cluster.hosts[2] = new;
     provision_like_the_others(cluster, new).await?;
+    let primary = cluster.primary_host().await?;
+    primary
+        .run(&format!("{LOCAL_CLIENT} -e 'SET GLOBAL max_sort_length = 555, GLOBAL max_connections = 333'"))
+        .await?;
+    new.expect(&format!("{replace} --site west"), 1, "has no site; nothing was changed").await?;
     new.expect(without_flag, 1, "repeat the command with --replace db3:8801").await?;
     new.interrupt(&replace, "is removed when").await?;
     new.expect(&replace, 0, "the cluster is ready").await?;
     first.expect(without_flag, 0, "the cluster is ready").await?;
     cluster.wait_until_healthy().await?;
+    let limits = format!("{LOCAL_CLIENT} -Ne 'SELECT @@max_sort_length, @@max_connections'");
+    new.expect(&limits, 0, "555\t333").await?;
     // The new host must be able to take over.
     first.expect("xenoncli switchover db4 --wait 60", 0, "db4").await?;
     new.expect(&replace, 0, "db3:8801 is not a member").await.map(drop)
@@ -135,8 +148,12 @@ pub(crate) async fn replace_primary(cluster: &mut Cluster) -> Result<()> {
     provision_like_the_others(cluster, new).await?;
     let replace =
         format!("xenoncli setup --members db1,db2,{} --replace {} --secret-file", new.name(), old.name());
-    new.expect(&format!("{replace} <(echo 0b7e41c95d2a4f6883e1a9c07d5f2b64)"), 1, "another cluster secret")
-        .await?;
+    let wrong_secret = "<(echo 0b7e41c95d2a4f6883e1a9c07d5f2b64)";
+    new.expect(&format!("{replace} {wrong_secret}"), 1, "another cluster secret").await?;
+    new.run("[[ -z $(ls /etc/xenon) ]]").await?;
+    // Setup cannot know better if no member answers.
+    let alone = format!("xenoncli setup --members db3,{} --secret-file {wrong_secret}", new.name());
+    new.expect(&alone, 0, "waits for other members").await?;
     new.expect("xenoncli uninstall", 0, "is writable").await?;
     new.expect(&format!("{replace} cluster.secret"), 0, "the primary in place of").await?;
     new.run(&format!("{LOCAL_CLIENT} -e 'DO 1'")).await?;
@@ -157,9 +174,14 @@ async fn provision_like_the_others(cluster: &Cluster, new: Host) -> Result<()> {
 }
 
 pub(crate) async fn reboot(cluster: &Cluster) -> Result<()> {
+    let tuned = cluster.hosts[0];
+    tuned.run(TUNE).await?;
     try_join_all(cluster.hosts.iter().map(|host| host.control("poweroff", &[]))).await?;
     try_join_all(cluster.hosts.iter().map(|host| host.control("boot", &[]))).await?;
-    cluster.wait_until_healthy().await
+    cluster.wait_until_healthy().await?;
+    let pool = format!("{LOCAL_CLIENT} -Ne 'SELECT @@innodb_buffer_pool_size'");
+    tuned.expect(&pool, 0, &TUNED_POOL_BYTES.to_string()).await?;
+    tuned.run(UNDO_TUNING).await.map(drop)
 }
 
 /// Takes the primary out twice, and then the last member.
@@ -167,27 +189,28 @@ pub(crate) async fn remove_all(cluster: &mut Cluster) -> Result<()> {
     let uninstall = documented("install/install.md", "xenoncli uninstall")?;
     for step in ["the primary in place of", "has left the cluster"] {
         let host = cluster.primary_host().await?;
+        host.run(TUNE).await?;
         host.interrupt(&uninstall, step).await?;
         host.expect(&uninstall, 0, "does not replicate, and is read-only").await?;
         cluster.hosts.retain(|other| *other != host);
         host.require_clean_shutdowns().await?;
-        runs_without_xenon(cluster, host, 1).await?;
+        runs_without_xenon(cluster, host, 1, TUNED_POOL_BYTES).await?;
     }
     let last = cluster.hosts[0];
     last.interrupt(&uninstall, "shutting mysqld down").await?;
     last.expect(&uninstall, 0, "is writable").await?;
     last.expect(&uninstall, 0, "is writable").await?;
-    runs_without_xenon(cluster, last, 0).await
+    runs_without_xenon(cluster, last, 0, SETUP_POOL_BYTES).await
 }
 
 /// Purges the package, and reboots.
-async fn runs_without_xenon(cluster: &Cluster, host: Host, read_only: u8) -> Result<()> {
+async fn runs_without_xenon(cluster: &Cluster, host: Host, read_only: u8, pool_bytes: u64) -> Result<()> {
     host.run("dpkg --purge xenon").await?;
     host.control("poweroff", &[]).await?;
     host.control("boot", &[]).await?;
     host.run(&format!("systemctl is-active {}", cluster.server.unit())).await?;
     let query = "SELECT @@read_only, @@log_bin, @@server_id > 1, @@innodb_buffer_pool_size, EXISTS (SELECT 1 FROM bank.ledger)";
-    host.expect(&format!("{LOCAL_CLIENT} -Ne '{query}'"), 0, &format!("{read_only}\t1\t1\t1073741824\t1"))
+    host.expect(&format!("{LOCAL_CLIENT} -Ne '{query}'"), 0, &format!("{read_only}\t1\t1\t{pool_bytes}\t1"))
         .await?;
     let source = host.run(&format!("{LOCAL_CLIENT} -e 'SHOW REPLICA STATUS'")).await?;
     ensure!(!source.contains("repl"), "the server still has a source: {source}");

@@ -47,8 +47,7 @@ impl Files {
                 .usage());
         }
         let password = derive(&secret, Credential::AdminPassword);
-        let options =
-            server.option_file(source.is_some()) + source.as_ref().map_or("", |source| &source.options);
+        let options = server.option_file(source.as_ref());
         let import = source.and_then(|source| source.login);
         let mut bootstrap = json!({"initialize": true, "admin-passwd": password.expose()});
         if let (Some(_), Some(keys)) = (&import, bootstrap.as_object_mut()) {

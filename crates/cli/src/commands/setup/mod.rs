@@ -195,13 +195,18 @@ async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Ou
         Some((key, _)) => Err(Failure::new(format!(
             "{DEFAULT_PATH} exists with another value of {key}; nothing was changed"
         ))
-        .hint("install/install.md in the manual explains how to change a setting or start over")),
+        .hint("to change a setting, edit that file and restart xenon.service; to start over, run xenoncli uninstall")),
     }
 }
 
 async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     let own = members::local(&arguments.members, arguments.address.as_ref())?;
     let server = Server::find(arguments.basedir.as_deref(), arguments.defaults_file.as_deref()).await?;
+    let owner = Owner::of_server().await?;
+    let units = Unit::of_server().await?;
+    require_unused(&server, &units)?;
+    standalone::require_no_read_only_options()?;
+    system::require_writable_for_agent(&server.data_dir).await?;
     let primary = Box::pin(Primary::find(arguments, &own, &secret)).await?;
     if let Some(primary) = &primary {
         primary.check_site(arguments.site.as_ref())?;
@@ -212,11 +217,6 @@ async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
         (None, None) => None,
     };
     let files = Files::prepare(arguments, &own, &server, source, secret)?;
-    let owner = Owner::of_server().await?;
-    let units = Unit::of_server().await?;
-    require_unused(&server, &units)?;
-    standalone::require_no_read_only_options()?;
-    system::require_writable_for_agent(&server.data_dir).await?;
     note(&format!("setting up {own} with the server in {}", server.basedir.display()));
 
     for unit in &units {

@@ -15,7 +15,7 @@ use xenon_config::{Config, Credential, Endpoint, Name, Secret};
 pub(super) struct Primary(NodeStatus);
 
 impl Primary {
-    /// Returns `None` if no other listed host leads a cluster.
+    /// Returns `None` if no other listed host leads a cluster. Fails if all that answer have another secret.
     pub(super) async fn find(
         arguments: &SetupArguments,
         own: &Endpoint,
@@ -26,11 +26,18 @@ impl Primary {
         let context = Context { nodes, proof: Credentials::Secret(secret.clone()) };
         let answers =
             Session::from_context("--members", &context)?.ask_each(&context.nodes, REQUEST_TIMEOUT).await;
+        if answers.iter().all(|answer| answer.status().is_none()) {
+            xenon_operations::joining::require_same_secret(&answers).map_err(|failure| {
+                failure
+                    .hint("nothing was changed; compare the secret files, and use that of the last rotation")
+            })?;
+        }
         let leader = xenon_diagnosis::leader(answers.iter().filter_map(Answer::status));
         Ok(leader.cloned().map(Self))
     }
 
-    /// Fails if the host's site would have no effect, because the host would then vote across the link.
+    /// Fails if the host's site would have no effect, because the host would then vote across the link, or if it misspells
+    /// an existing site.
     pub(super) fn check_site(&self, site: Option<&Name>) -> Outcome {
         match (site, &self.0.site) {
             (Some(_), None) => {
@@ -39,11 +46,15 @@ impl Primary {
             }
             (None, Some(active)) => {
                 note(&printable(&format!(
-                    "without --site, this host gets a vote like those of site {active}; set server.site in its xenon.json"
+                    "without --site, this host counts as part of site {active}, and can get a vote; set server.site in its xenon.json, and restart its agent"
                 )));
                 Ok(())
             }
-            _ => Ok(()),
+            (Some(site), Some(_)) => {
+                let existing = self.0.members.iter().filter_map(|member| member.site.as_deref());
+                check_spelling(site.as_str(), &Vec::from_iter(existing))
+            }
+            (None, None) => Ok(()),
         }
     }
 
@@ -74,5 +85,26 @@ impl Primary {
             accepts_any_name: false,
         };
         Source::of_primary(login, server).await
+    }
+}
+
+fn check_spelling(site: &str, existing: &[&str]) -> Outcome {
+    match existing.iter().find(|name| name.eq_ignore_ascii_case(site)) {
+        Some(name) if !existing.contains(&site) => {
+            Err(Failure::new(format!("{site} would be another site than {name}; nothing was changed"))
+                .hint(format!("use --site {name}, or a name that differs by more than its case")))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_a_site_that_differs_only_by_case() {
+        let accepted = ["east", "East", "west"].map(|site| check_spelling(site, &["east", "east"]).is_ok());
+        assert_eq!(accepted, [true, false, true]);
     }
 }

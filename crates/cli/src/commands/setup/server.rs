@@ -1,6 +1,7 @@
 //! Finds the installed server, and extends its option file.
 
 use super::files::CERTIFICATE_FILE;
+use super::source::Source;
 use super::{MANUAL_INSTALLATION, data_dir};
 use crate::commands::init;
 use crate::failure::{Failure, Outcome};
@@ -13,6 +14,7 @@ use xenon_mysqld::{Defaults, built_in_options, find_mysqld, program_dialect};
 use xenon_options::Template;
 
 const BASEDIRS: [&str; 2] = ["/usr", "/usr/local/mysql"];
+pub(super) const OVERRIDES_COMMENT: &str = "# The following lines override the included files.";
 
 /// The installed server, as its option file configures it.
 pub(super) struct Server {
@@ -111,8 +113,11 @@ impl Server {
     }
 
     /// Returns an option file that includes the distribution's, overrides what a cluster cannot work with, and adds sizes for
-    /// this host. A node with a source takes the character set from there.
-    pub(super) fn option_file(&self, has_source: bool) -> String {
+    /// this host and the settings of the source. A node with a source takes the character set from there.
+    ///
+    /// The last value wins. Whatever the distribution's files leave open therefore precedes them, so that the operator can
+    /// still set it there.
+    pub(super) fn option_file(&self, source: Option<&Source>) -> String {
         let quoted = |path: &Path| format!("\"{}\"", path.display());
         let mut options = vec![
             ("datadir", quoted(&self.data_dir)),
@@ -125,8 +130,9 @@ impl Server {
         let has_character_set =
             ["character_set_server", "collation_server"].iter().any(|name| self.defaults.has(name));
         let is_unicode = self.built_in.get("character_set_server").is_some_and(|name| name == "utf8mb4");
-        if !has_source && !has_character_set && !is_unicode {
-            options.push(("character_set_server", "utf8mb4".to_owned()));
+        let mut presets = Vec::new();
+        if source.is_none() && !has_character_set && !is_unicode {
+            presets.push(("character_set_server", "utf8mb4".to_owned()));
         }
         // Hosts that were installed alike have the same ID.
         if self.defaults.has("server_id") {
@@ -146,7 +152,7 @@ impl Server {
         }
         if let Some(memory) = xenon_host::memory() {
             let disk_bytes = xenon_host::disk_bytes(&self.data_dir).unwrap_or(0);
-            options.extend(xenon_options::sizes(&self.dialect, memory.total, disk_bytes, |name| {
+            presets.extend(xenon_options::sizes(&self.dialect, memory.total, disk_bytes, |name| {
                 self.defaults.has(name)
             }));
         }
@@ -154,13 +160,45 @@ impl Server {
             .defaults_file
             .as_ref()
             .map_or(String::new(), |file| format!("!include {}\n", file.display()));
-        let lines: String = options.iter().map(|(name, value)| format!("{name} = {value}\n")).collect();
-        let inherited = super::standalone::inherited_lines(&self.defaults);
+        let mut presets = as_lines(&presets);
+        let mut overrides = super::standalone::inherited_lines(&self.defaults) + &as_lines(&options);
+        if let Some(source) = source {
+            let (conflicting, open) = source.lines.iter().partition(|line| is_decided(&self.defaults, line));
+            presets += &source.section(open);
+            overrides += &source.section(conflicting);
+        }
         format!(
             "# Xenon starts the server with this file, and adds the recommended options that it does not set.\n\
-             {include}\n[mysqld]\n{inherited}{lines}"
+             [mysqld]\n{presets}\n{include}\n{OVERRIDES_COMMENT}\n[mysqld]\n{overrides}"
         )
     }
+}
+
+fn as_lines(options: &[(&str, String)]) -> String {
+    options.iter().map(|(name, value)| format!("{name} = {value}\n")).collect()
+}
+
+/// Returns whether these options decide the setting of an option file's line, in any spelling.
+fn is_decided(defaults: &Defaults, line: &str) -> bool {
+    let name = option_name(line);
+    let related = match name.as_str() {
+        "character_set_server" => Some("collation_server"),
+        "collation_server" => Some("character_set_server"),
+        "sql_mode" | "transaction_isolation" => Some("ansi"),
+        _ => None,
+    };
+    mentions(defaults, &name) || related.is_some_and(|related| defaults.has(related))
+}
+
+/// Returns whether these options have this one, perhaps with a prefix that switches it on or off.
+pub(super) fn mentions(defaults: &Defaults, name: &str) -> bool {
+    ["", "enable_", "disable_", "skip_"].iter().any(|prefix| defaults.has(&format!("{prefix}{name}")))
+}
+
+/// Returns the name in an option file's line, as [`Defaults`] spells it.
+pub(super) fn option_name(line: &str) -> String {
+    let name = line.split('=').next().unwrap_or_default().trim().replace('-', "_");
+    name.trim_start_matches("loose_").to_owned()
 }
 
 /// A server from an archive keeps its data inside its installation, unlike a server from a package.

@@ -12,7 +12,7 @@ use xenon_api::SourceLogin;
 use xenon_mysql::{MysqlClient, settle_tls};
 use xenon_plan::SqlError;
 use xenon_plan::import::ImportFacts;
-use xenon_plan::import::settings::{NodeSettings, compare, zone_samples};
+use xenon_plan::import::settings::{Difference, NodeSettings, compare, compare_members, zone_samples};
 
 const FACTS_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -20,11 +20,24 @@ const FACTS_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) struct Source {
     /// The text of its login file, if the node imports it.
     pub(super) login: Option<String>,
-    /// The end of the node's option file.
-    pub(super) options: String,
+    /// The lines that the node's option file needs.
+    pub(super) lines: Vec<String>,
 }
 
 impl Source {
+    /// Returns these lines below a comment that names their origin.
+    pub(super) fn section(&self, lines: Vec<&String>) -> String {
+        if lines.is_empty() {
+            return String::new();
+        }
+        let origin = match self.login {
+            Some(_) => "the imported server",
+            None => "the primary when this host joined",
+        };
+        let lines: String = lines.into_iter().flat_map(|line| [line, "\n"]).collect();
+        format!("# The settings of {origin}.\n{lines}")
+    }
+
     /// Reads the source of an import.
     pub(super) async fn read(path: &Path, server: &Server) -> Outcome<Self> {
         let (login, text) = read_login(path)?;
@@ -42,8 +55,8 @@ impl Source {
             ))
             .hint("install a server of that family on this host"));
         }
-        let options = options_for(server, &facts, "the source");
-        Ok(Self { login: Some(text), options: format!("# The settings of the imported server.\n{options}") })
+        let lines = lines_for(server, &facts, "the source", compare);
+        Ok(Self { login: Some(text), lines })
     }
 
     /// Reads the primary of the cluster that the node joins, or returns the reason why that fails.
@@ -52,11 +65,7 @@ impl Source {
         if facts.dialect.flavor != server.dialect.flavor {
             return Err(format!("it runs {}", facts.dialect.flavor));
         }
-        let options = options_for(server, &facts, "the primary");
-        Ok(Self {
-            login: None,
-            options: format!("# The settings of the primary when this host joined.\n{options}"),
-        })
+        Ok(Self { login: None, lines: lines_for(server, &facts, "the primary", compare_members) })
     }
 }
 
@@ -73,16 +82,21 @@ async fn facts_of(login: SourceLogin) -> Result<ImportFacts, String> {
     Ok(facts)
 }
 
-fn options_for(server: &Server, source: &ImportFacts, source_name: &str) -> String {
+fn lines_for(
+    server: &Server,
+    source: &ImportFacts,
+    source_name: &str,
+    compare: fn(&ImportFacts, NodeSettings) -> Vec<Difference>,
+) -> Vec<String> {
     let variables = server.variables();
     let zone = TimeZone::system();
     let times = zone_samples().filter_map(|time| Timestamp::from_second(time).ok());
     let zone_offsets: Vec<i32> = times.map(|time| zone.to_offset(time).seconds()).collect();
     let node = NodeSettings { dialect: server.dialect, variables: &variables, zone_offsets: &zone_offsets };
-    let mut options = String::new();
-    for line in compare(source, node).into_iter().filter_map(|difference| difference.line) {
+    let lines: Vec<String> =
+        compare(source, node).into_iter().filter_map(|difference| difference.line).collect();
+    for line in &lines {
         note(&printable(&format!("as on {source_name}: {line}")));
-        options += &format!("{line}\n");
     }
-    options
+    lines
 }

@@ -1,6 +1,7 @@
 //! The options with which the distribution's service runs a server that has left its cluster.
 
 use super::files::{self, OPTION_FILE};
+use super::server::{OVERRIDES_COMMENT, mentions, option_name};
 use super::system::Owner;
 use crate::failure::{Failure, Outcome};
 use anyhow::Context;
@@ -45,10 +46,7 @@ pub(super) fn require_no_read_only_options() -> Outcome {
 /// Returns the lines that a new node inherits from an earlier one. It needs its own copy, because `install` replaces the file.
 pub(super) fn inherited_lines(defaults: &Defaults) -> String {
     let text = std::fs::read_to_string(STANDALONE_FILE).unwrap_or_default();
-    let is_in_effect = |line: &&str| {
-        let name = line.split('=').next().unwrap_or_default().trim().replace('-', "_");
-        defaults.has(name.trim_start_matches("loose_"))
-    };
+    let is_in_effect = |line: &&str| defaults.has(&option_name(line));
     text.lines().filter(is_in_effect).flat_map(|line| [line, "\n"]).collect()
 }
 
@@ -66,7 +64,15 @@ pub(super) fn install(
     let mut lines: Vec<&str> = own.lines().collect();
     let include = lines.iter().position(|line| line.starts_with("!include "));
     let distribution = include.map(|at| lines.remove(at).trim_start_matches("!include ").trim());
-    lines.retain(|line| !line.starts_with("# Xenon starts"));
+    if let Some((at, file)) = include.zip(distribution) {
+        // The new file is read last, so it must not repeat the values that the included files have replaced.
+        let included = Defaults::of(&MysqldOptions { defaults_file: file.into(), ..server.clone() })
+            .with_context(|| format!("cannot read {file}"))?;
+        let overrides = lines.split_off(at);
+        lines.retain(|line| !mentions(&included, &option_name(line)));
+        lines.extend(overrides);
+    }
+    lines.retain(|line| !line.starts_with("# Xenon starts") && *line != OVERRIDES_COMMENT);
     let mut text = format!(
         "# xenoncli uninstall wrote these options, with which the server ran in its cluster.\n{}\n\n[mysqld]\n",
         lines.join("\n")
