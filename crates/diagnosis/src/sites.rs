@@ -162,7 +162,7 @@ impl<'a> Cluster<'a> {
                 findings.push(setup(member, text));
             }
         }
-        let names: Vec<&str> = by_site(leader).into_iter().map(|(site, _)| site).collect();
+        let names: Vec<&str> = by_site(leader).into_keys().collect();
         for (site, members) in by_site(leader).into_iter().filter(|(site, _)| *site != known.active) {
             if let Some(other) = names.iter().find(|name| **name != site && name.eq_ignore_ascii_case(site)) {
                 let text = format!(
