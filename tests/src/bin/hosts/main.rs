@@ -46,6 +46,7 @@ enum Step {
     MajorUpgrade,
     Replacement,
     PrimaryReplacement,
+    Tuning,
     Reboot,
     Removal,
 }
@@ -85,6 +86,7 @@ async fn take(step: Step, cluster: &mut Cluster, workload: &mut Workload) -> Res
         Step::MajorUpgrade => operations::upgrade_major(cluster).await?,
         Step::Replacement => operations::replace_host(cluster).await?,
         Step::PrimaryReplacement => operations::replace_primary(cluster).await?,
+        Step::Tuning => operations::tune(cluster).await?,
         Step::Reboot => operations::reboot(cluster).await?,
         Step::Removal => operations::remove_all(cluster).await?,
     }

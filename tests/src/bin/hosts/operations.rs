@@ -174,11 +174,16 @@ async fn provision_like_the_others(cluster: &Cluster, new: Host) -> Result<()> {
 }
 
 pub(crate) async fn reboot(cluster: &Cluster) -> Result<()> {
-    let tuned = cluster.hosts[0];
-    tuned.run(TUNE).await?;
     try_join_all(cluster.hosts.iter().map(|host| host.control("poweroff", &[]))).await?;
     try_join_all(cluster.hosts.iter().map(|host| host.control("boot", &[]))).await?;
-    cluster.wait_until_healthy().await?;
+    cluster.wait_until_healthy().await
+}
+
+/// A value in the distribution's option file replaces the one that setup has chosen.
+pub(crate) async fn tune(cluster: &Cluster) -> Result<()> {
+    let tuned = cluster.hosts[0];
+    tuned.run(TUNE).await?;
+    tuned.run(&format!("xenoncli rolling restart {} --wait 60", tuned.name())).await?;
     let pool = format!("{LOCAL_CLIENT} -Ne 'SELECT @@innodb_buffer_pool_size'");
     tuned.expect(&pool, 0, &TUNED_POOL_BYTES.to_string()).await?;
     tuned.run(UNDO_TUNING).await.map(drop)
