@@ -7,6 +7,9 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
+/// The file on a host with the number of unclean ends of mysqld that were necessary.
+const ACCEPTED_ENDS: &str = "/root/accepted-ends";
+
 /// Longer than the commands' own timeouts, whose errors say more.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(660);
 
@@ -80,21 +83,36 @@ impl Host {
 
     /// Fails if the agent has killed mysqld or seen it crash, or if a run of the server has ended without a shutdown.
     pub(crate) async fn require_clean_shutdowns(self) -> Result<()> {
+        let ends = self.unclean_ends().await?;
+        let accepted = self.run(&format!("[[ ! -e {ACCEPTED_ENDS} ]] || cat {ACCEPTED_ENDS}")).await?;
+        let accepted = accepted.trim().parse().unwrap_or(0);
+        ensure!(ends.len() <= accepted, "mysqld was killed or has crashed on {}: {ends:#?}", self.name());
+        Ok(())
+    }
+
+    /// D2: a primary must be killed if its replicas have gone down first, and commits wait for them. Accepts such a kill,
+    /// and that of the rebuild which may follow.
+    pub(crate) async fn accept_kill_of_waiting_commits(self) -> Result<()> {
+        let ends = self.unclean_ends().await?;
+        if ends.first().is_some_and(|end| end.contains("a shutdown could acknowledge unreplicated commits")) {
+            println!("{}: commits waited for replicas that were already off: {ends:#?}", self.name());
+            self.run(&format!("echo {} >{ACCEPTED_ENDS}", ends.len())).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the journal's lines about kills, and a line for each run of the server that has not shut down.
+    async fn unclean_ends(self) -> Result<Vec<String>> {
         let journal = self.run("journalctl --no-pager -u xenon -u xenon-mysqld").await?;
         ensure!(journal.contains("mysqld runs as process"), "{} has no journal", self.name());
         let is_kill = |line: &&str| {
             ["is gone: signal", "killing mysqld", "is killed"].iter().any(|text| line.contains(text))
         };
-        let kills: Vec<&str> = journal.lines().filter(is_kill).collect();
-        ensure!(kills.is_empty(), "mysqld was killed on {}: {kills:#?}", self.name());
+        let kills = journal.lines().filter(is_kill).map(str::to_owned);
         let log = self.run("find /var/lib/xenon -name mysqld.out | sort | xargs -r cat").await?;
         let runs: Vec<&str> = log.split("ready for connections").skip(1).collect();
         let (_, ended) = runs.split_last().context("mysqld has no log")?;
-        ensure!(
-            ended.iter().all(|run| run.contains("Shutdown complete")),
-            "mysqld has crashed on {}",
-            self.name()
-        );
-        Ok(())
+        let crashes = ended.iter().filter(|run| !run.contains("Shutdown complete"));
+        Ok(kills.chain(crashes.map(|_| "a run has ended without a shutdown".to_owned())).collect())
     }
 }
