@@ -197,11 +197,14 @@ pub(crate) async fn remove_all(cluster: &mut Cluster) -> Result<()> {
     for step in ["the primary in place of", "has left the cluster"] {
         let host = cluster.primary_host().await?;
         host.run(TUNE).await?;
+        // A host that was uninstalled before has inherited its size from a file that is read later.
+        let has_inherited = host.run("ls /etc/mysql").await?.contains("xenon-standalone.cnf");
+        let pool_bytes = if has_inherited { SETUP_POOL_BYTES } else { TUNED_POOL_BYTES };
         host.interrupt(&uninstall, step).await?;
         host.expect(&uninstall, 0, "does not replicate, and is read-only").await?;
         cluster.hosts.retain(|other| *other != host);
         host.require_clean_shutdowns().await?;
-        runs_without_xenon(cluster, host, 1, TUNED_POOL_BYTES).await?;
+        runs_without_xenon(cluster, host, 1, pool_bytes).await?;
     }
     let last = cluster.hosts[0];
     last.interrupt(&uninstall, "shutting mysqld down").await?;
