@@ -87,7 +87,7 @@ async fn take(step: Step, cluster: &mut Cluster, workload: &mut Workload) -> Res
         Step::Replacement => operations::replace_host(cluster).await?,
         Step::PrimaryReplacement => operations::replace_primary(cluster).await?,
         Step::Tuning => operations::tune(cluster).await?,
-        Step::Reboot => operations::reboot(cluster).await?,
+        Step::Reboot => operations::reboot_under_writes(cluster).await?,
         Step::Removal => operations::remove_all(cluster).await?,
     }
     workload.wait_for_progress(cluster, SETTLES).await?;

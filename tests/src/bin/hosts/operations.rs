@@ -176,7 +176,12 @@ async fn provision_like_the_others(cluster: &Cluster, new: Host) -> Result<()> {
 pub(crate) async fn reboot(cluster: &Cluster) -> Result<()> {
     try_join_all(cluster.hosts.iter().map(|host| host.control("poweroff", &[]))).await?;
     try_join_all(cluster.hosts.iter().map(|host| host.control("boot", &[]))).await?;
-    cluster.wait_until_healthy().await?;
+    cluster.wait_until_healthy().await
+}
+
+/// Reboots hosts whose shutdowns are checked afterwards.
+pub(crate) async fn reboot_under_writes(cluster: &Cluster) -> Result<()> {
+    reboot(cluster).await?;
     // A stopping agent hands over, so any host may have been the last primary.
     try_join_all(cluster.hosts.iter().map(|host| host.accept_kill_of_waiting_commits())).await.map(drop)
 }
