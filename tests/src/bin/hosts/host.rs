@@ -96,7 +96,10 @@ impl Host {
         let ends = self.unclean_ends().await?;
         if ends.first().is_some_and(|end| end.contains("a shutdown could acknowledge unreplicated commits")) {
             println!("{}: commits waited for replicas that were already off: {ends:#?}", self.name());
-            self.run(&format!("echo {} >{ACCEPTED_ENDS}", ends.len())).await?;
+            let journal = self.run("journalctl --no-pager -b -u xenon").await?;
+            let kills = 1 + usize::from(journal.contains("killed: a rebuild replaces its data"));
+            // Each kill leaves a line in the journal, and a run without a shutdown.
+            self.run(&format!("echo {} >{ACCEPTED_ENDS}", 2 * kills)).await?;
         }
         Ok(())
     }
