@@ -19,6 +19,8 @@ const PROGRAMS: [&str; 2] = [
 ];
 const RUNNING: &str = "SELECT info FROM information_schema.processlist \
      WHERE user = 'bank' AND info IS NOT NULL";
+const APPLYING_XA: &str = "SELECT info FROM information_schema.processlist \
+     WHERE user = 'system user' AND info LIKE 'XA %'";
 
 /// The database `bank` on one node.
 #[derive(Debug, Default)]
@@ -52,7 +54,7 @@ pub(super) async fn of_all_nodes(
     Ok((primary, snapshots))
 }
 
-/// Writes a row after the workload's last commit. Replicas preserve the commit order, so the row arrives last.
+/// Writes a row after the workload's last commit. Replicas preserve the commit order, so they log the row last.
 async fn write_barrier(cluster: &impl Deployment) -> Result<(usize, u64)> {
     let primary = cluster.primary().await?;
     let mut sql = cluster.admin(primary).await?;
@@ -70,8 +72,13 @@ pub(super) async fn prepared_branches(sql: &mut Sql) -> Result<Vec<String>> {
     Ok(rows.into_iter().map(|(.., xid)| xid).collect())
 }
 
+/// Fails until the node has applied everything up to the barrier.
+///
+/// MariaDB's parallel applier orders an `XA COMMIT` only in the binary log. Its rows can become visible after the barrier's.
 async fn read_after(sql: &mut Sql, barrier: u64) -> Result<Snapshot> {
     sql.row::<u64>(&format!("SELECT id FROM bank.barriers WHERE id = {barrier}"), STATEMENT_TIMEOUT).await?;
+    let applying: Vec<String> = sql.rows(APPLYING_XA, STATEMENT_TIMEOUT).await?;
+    ensure!(applying.is_empty(), "the applier still ends XA branches: {applying:?}");
     read(sql).await
 }
 
