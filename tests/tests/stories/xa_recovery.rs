@@ -2,7 +2,9 @@
 
 use anyhow::{Result, ensure};
 use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Sql};
-use xenon_tests::{COMES_UP, HEALS, options_of};
+use xenon_tests::adoption::Unmanaged;
+use xenon_tests::sites::RECOVERS;
+use xenon_tests::{COMES_UP, HEALS, create_on_hosts, options_of};
 
 const WAITING: &str = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_wait_sessions'";
 
@@ -86,6 +88,54 @@ async fn one_phase_commits_are_told_from_unlogged_branches_on_mariadb() -> Resul
     for decision in ["ran XA COMMIT 'x'", "ran XA ROLLBACK 'u'", "ran XA COMMIT 'xenon-redo'"] {
         ensure!(logs.contains(decision), "no agent {decision}");
     }
+    cluster.end()
+}
+
+/// An adopted replica begins to apply before its agent manages it, and so before the agent has listed its prepared branches.
+#[test]
+fn one_phase_commits_are_completed_after_an_adoption_on_mariadb() -> Result<()> {
+    create_on_hosts(options_of(Flavor::MariaDb, 3)?, async |cluster| {
+        let servers = Unmanaged::begin(cluster).await?;
+        servers.complete_option_files()?;
+        servers.close_write_paths().await?;
+        servers.adopt().await?;
+        let Unmanaged { cluster, mut workload, .. } = servers;
+        workload.check(&cluster, RECOVERS).await?;
+
+        let primary = cluster.wait_for_leader(HEALS).await?.value;
+        let mut client = cluster.admin(primary).await?;
+        client
+            .run("CREATE DATABASE IF NOT EXISTS app; CREATE TABLE app.t (id INT PRIMARY KEY)", HEALS)
+            .await?;
+        client.run("INSERT INTO app.t VALUES (1)", HEALS).await?;
+        client.run("XA START 'x'; INSERT INTO app.t VALUES (2); XA END 'x'", HEALS).await?;
+        crash_during(&cluster, primary, client, "XA COMMIT 'x' ONE PHASE".to_owned()).await?;
+        expect_everywhere(&cluster, &[1, 2], 0).await?;
+        let log = std::fs::read_to_string(cluster.node(primary)?.agent_log())?;
+        ensure!(log.contains("ran XA COMMIT 'x'"), "the crashed primary has not completed the commit");
+        cluster.end()
+    })
+}
+
+/// Without its list, the agent cannot tell a one-phase commit from a branch whose `XA PREPARE` was purged.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_with_an_unexplained_branch_is_rebuilt_on_mariadb() -> Result<()> {
+    let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?;
+    let primary = cluster.serve(COMES_UP).await?;
+    let mut admin = cluster.admin(primary).await?;
+    admin.run("CREATE TABLE app.t (id INT PRIMARY KEY); INSERT INTO app.t VALUES (1)", HEALS).await?;
+    expect_everywhere(&cluster, &[1], 0).await?;
+    let branch =
+        "SET sql_log_bin = 0; XA START 'u'; INSERT INTO app.t VALUES (2); XA END 'u'; XA PREPARE 'u'";
+    admin.run(branch, HEALS).await?;
+    cluster.kill_node(primary)?;
+    std::fs::remove_file(cluster.node(primary)?.data().join("xenon-prepared-xa"))?;
+    cluster.wait_for_leader(HEALS).await?;
+    cluster.start_agent(primary)?;
+    cluster.wait_until_settled(RECOVERS).await?;
+    expect_everywhere(&cluster, &[1], 0).await?;
+    let log = std::fs::read_to_string(cluster.node(primary)?.agent_log())?;
+    ensure!(!log.contains("ran XA"), "the agent has decided the branch without evidence");
     cluster.end()
 }
 

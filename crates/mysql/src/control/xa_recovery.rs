@@ -59,23 +59,55 @@ fn scan_binlog(state: &XaState) -> Result<Scanned, DiskError> {
     Ok(Scanned { repairs, tail: has_undecided.then(|| state.uncommitted_tail()).flatten() })
 }
 
+/// The end of the binary log at the last observation.
+#[derive(Default)]
+struct ObservedLog {
+    file: String,
+    position: u64,
+    /// Whether an observation has ensured the checkpoint of this file.
+    has_checkpoint: bool,
+}
+
+impl ObservedLog {
+    /// Takes an observation, and returns whether the log has moved within a file that still needs a checkpoint.
+    fn advance(&mut self, file: &str, position: u64) -> bool {
+        // `RESET MASTER` reuses the name.
+        let is_new_file = self.file != file || self.position > position;
+        let has_moved = is_new_file || self.position != position;
+        *self = Self { file: file.to_owned(), position, has_checkpoint: self.has_checkpoint && !is_new_file };
+        has_moved && !self.has_checkpoint
+    }
+}
+
 /// The state of XA recovery that all connections to a server share.
 #[derive(Default)]
 pub(crate) struct XaRecovery {
     /// A scan of the binary log continues after a caller's deadline, so that a retry gets its result.
     scan: Mutex<Option<(XaState, ScanTask)>>,
-    /// The binary log file and position of the last observation.
-    observed: Mutex<(String, u64)>,
+    observed: Mutex<ObservedLog>,
     /// The branches that recovery could not decide.
     undecided: Mutex<BTreeSet<String>>,
+    /// The undecided branches that no observation has shown yet.
+    unobserved: Mutex<BTreeSet<String>>,
     /// The branches that were prepared when the binary log could not be read.
     unchecked: Mutex<BTreeSet<String>>,
 }
 
 impl XaRecovery {
     /// Returns the undecided branches that are still prepared. A rebuild or an operator ends them.
-    pub(crate) async fn undecided(link: &mut Link, until: Instant) -> Result<BTreeSet<String>, SqlError> {
+    async fn undecided(link: &mut Link, until: Instant) -> Result<BTreeSet<String>, SqlError> {
         Self::still_prepared(link, |xa| &xa.undecided, until).await
+    }
+
+    /// Returns the undecided branches for an observation. Each is shown at least once, even if an operator has ended it
+    /// already, because the node must record that it had such branches.
+    pub(crate) async fn observe_undecided(
+        link: &mut Link,
+        until: Instant,
+    ) -> Result<BTreeSet<String>, SqlError> {
+        let mut xids = Self::undecided(link, until).await?;
+        xids.append(&mut *link.mariadb_cache.xa.unobserved.lock().await);
+        Ok(xids)
     }
 
     /// Returns the branches that recovery could not check, and that are still prepared.
@@ -95,19 +127,18 @@ impl XaRecovery {
         Ok(list(&link.mariadb_cache.xa).lock().await.clone())
     }
 
-    /// Saves a checkpoint in the background when a server that commits has begun another binary log file.
+    /// Saves a checkpoint for each binary log file in the background, as soon as the server has committed anything.
+    /// Before that, recovery may still need the previous checkpoint.
     pub(crate) async fn on_observation(
         link: &mut Link,
         file: &str,
         position: u64,
         until: Instant,
     ) -> Result<(), SqlError> {
-        let before =
-            std::mem::replace(&mut *link.mariadb_cache.xa.observed.lock().await, (file.to_owned(), position));
-        if (before.0 != file || before.1 > position)
-            && let Some((state, true)) = read_state(link, until).await?
-        {
-            spawn_blocking(move || state.save_checkpoint());
+        let is_due = link.mariadb_cache.xa.observed.lock().await.advance(file, position);
+        if is_due && let Some((state, true)) = read_state(link, until).await? {
+            link.mariadb_cache.xa.observed.lock().await.has_checkpoint = true;
+            spawn_blocking(move || state.ensure_checkpoint());
         }
         Ok(())
     }
@@ -154,15 +185,18 @@ impl Control {
             return Ok(());
         }
         require_decided(&XaRecovery::undecided(link, until).await?)?;
-        if let Some((state, false)) = read_state(link, until).await? {
+        while let Some((state, false)) = read_state(self.link()?, until).await? {
+            let link = self.link()?;
             let scanned =
                 timeout_at(until, link.mariadb_cache.xa.repairs(&state)).await.map_err(failure)??;
-            if read_state(link, until).await? == Some((state.clone(), false)) {
-                self.repair_branches(&state, scanned, until).await?;
+            if read_state(link, until).await? != Some((state.clone(), false)) {
+                continue;
             }
+            self.repair_branches(&state, scanned, until).await?;
             if let Some((state, _)) = read_state(self.link()?, until).await? {
                 spawn_blocking(move || state.save_checkpoint());
             }
+            break;
         }
         self.link()?.is_xa_recovered = true;
         Ok(())
@@ -198,7 +232,9 @@ impl Control {
         let undecided = repairs.iter().filter(|(_, repair)| matches!(repair, XaRepair::Undecided));
         let undecided: BTreeSet<String> = undecided.map(|(xid, _)| xid.clone()).collect();
         if !self.decide_branches(state, &undecided, tail, until).await? {
-            self.link()?.mariadb_cache.xa.undecided.lock().await.clone_from(&undecided);
+            let xa = &self.link()?.mariadb_cache.xa;
+            xa.undecided.lock().await.clone_from(&undecided);
+            xa.unobserved.lock().await.clone_from(&undecided);
             return require_decided(&undecided);
         }
         let mut repairs = Vec::from_iter(repairs);

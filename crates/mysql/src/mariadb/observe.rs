@@ -163,7 +163,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     if state.read_only && !state.replication.as_ref().is_some_and(|it| it.applier_running) {
         state.has_damaged_position_table = super::position_table::is_damaged(link, until).await?;
     }
-    state.undecided_xa = XaRecovery::undecided(link, until).await?;
+    state.undecided_xa = XaRecovery::observe_undecided(link, until).await?;
     state.unchecked_xa = XaRecovery::unchecked(link, until).await?;
     if !short {
         XaRecovery::on_observation(link, &state.binlog_file, state.binlog_position, until).await?;

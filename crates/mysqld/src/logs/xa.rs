@@ -46,7 +46,7 @@ pub struct XaState {
 ///
 /// Recovery uses this to tell a branch that was never logged from one whose `XA PREPARE` was purged or came with a copy of the data.
 #[derive(Serialize, Deserialize)]
-struct Checkpoint {
+pub(super) struct Checkpoint {
     binlog: PathBuf,
     /// The magic number and creation time of the file, because `RESET MASTER` reuses names.
     first_bytes: Vec<u8>,
@@ -103,6 +103,15 @@ impl LoggedPrepare {
 }
 
 impl XaState {
+    /// Saves the state as the checkpoint, unless the current file has one. Blocking.
+    pub fn ensure_checkpoint(self) {
+        let files = read_index(&self.index, &self.data_dir).unwrap_or_default();
+        let has_one = self.checkpoint(&files).is_some_and(|it| it.binlog.ends_with(&self.binlog));
+        if !has_one {
+            self.save_checkpoint();
+        }
+    }
+
     /// Saves the state as the checkpoint. After a failure the previous checkpoint stays valid. Blocking.
     pub fn save_checkpoint(self) {
         let save = || {
@@ -122,13 +131,14 @@ impl XaState {
     /// Returns the repairs for a server that has committed nothing since it started. Blocking.
     pub fn repairs(&self) -> Result<XaRepairs, DiskError> {
         let files = read_index(&self.index, &self.data_dir)?;
-        let checkpoint = self.checkpoint().filter(|checkpoint| files.contains(&checkpoint.binlog));
+        let checkpoint = self.checkpoint(&files);
         let Some(files) = files_around_crash(files, checkpoint.as_ref())? else {
             return Ok(XaRepairs::new());
         };
-        // A branch that is newer than the checkpoint is undecided until the scan finds it in the log.
-        let newer = checkpoint.iter().flat_map(|checkpoint| self.prepared.difference(&checkpoint.prepared));
-        let mut repairs: XaRepairs = newer.map(|xid| (xid.clone(), XaRepair::Undecided)).collect();
+        // A branch that the checkpoint does not list is undecided until the scan finds it in the log.
+        let is_listed = |xid: &String| checkpoint.as_ref().is_some_and(|it| it.prepared.contains(xid));
+        let unlisted = self.prepared.iter().filter(|xid| !is_listed(xid));
+        let mut repairs: XaRepairs = unlisted.map(|xid| (xid.clone(), XaRepair::Undecided)).collect();
         let mut budget = Budget::new(LIMITS);
         let mut was_primary = false;
         for file in files {
@@ -151,6 +161,10 @@ impl XaState {
             }
         }
         if !was_primary {
+            if checkpoint.is_none() {
+                // The branch's `XA PREPARE` may be older than the files that were read.
+                repairs.retain(|_, repair| !matches!(repair, XaRepair::Undecided));
+            }
             // An applier never commits an XA branch in one phase.
             for repair in repairs.values_mut().filter(|repair| matches!(repair, XaRepair::Undecided)) {
                 *repair = XaRepair::Rollback;
@@ -181,10 +195,12 @@ impl XaState {
         Ok(())
     }
 
-    fn checkpoint(&self) -> Option<Checkpoint> {
+    /// Returns the checkpoint, if it belongs to one of these binary log files.
+    pub(super) fn checkpoint(&self, files: &[PathBuf]) -> Option<Checkpoint> {
         let text = read_at(&self.data_dir.join(CHECKPOINT), 0, CHECKPOINT_BYTES_MAX).ok()?;
         let checkpoint: Checkpoint = serde_json::from_slice(&text).ok()?;
-        (first_bytes(&checkpoint.binlog).ok()? == checkpoint.first_bytes).then_some(checkpoint)
+        let is_same_file = first_bytes(&checkpoint.binlog).ok()? == checkpoint.first_bytes;
+        (is_same_file && files.contains(&checkpoint.binlog)).then_some(checkpoint)
     }
 }
 

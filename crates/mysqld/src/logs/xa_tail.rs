@@ -19,15 +19,17 @@ const TEXT_BYTES_MAX: u64 = 4 << 20;
 
 impl XaState {
     /// Returns the transactions after InnoDB's last commit, or `None` if its position is unknown. Blocking.
+    ///
+    /// Without a checkpoint it is `None` too: an undecided branch may then be an old one, which the tail cannot decide.
     pub fn uncommitted_tail(&self) -> Option<Vec<LoggedPrepare>> {
+        let files = read_index(&self.index, &self.data_dir).ok()?;
+        self.checkpoint(&files)?;
         let error_log = self.data_dir.join(&self.error_log);
         let length = error_log.metadata().ok().filter(|it| it.is_file())?.len();
         let text = read_at(&error_log, length.saturating_sub(TEXT_BYTES_MAX), TEXT_BYTES_MAX).ok()?;
         let (name, position) = last_commit(&String::from_utf8_lossy(&text), &self.data_dir)?;
         let (mut tail, mut was_restarted, mut budget) = (None::<Vec<_>>, false, Budget::new(LIMITS));
-        for file in
-            read_index(&self.index, &self.data_dir).ok()?.iter().skip_while(|file| !file.ends_with(&name))
-        {
+        for file in files.iter().skip_while(|file| !file.ends_with(&name)) {
             let scanned = read(LogKind::Binlog, file, &mut budget, |transaction| {
                 let Some(tail) = &mut tail else {
                     tail = (transaction.end == position && file.ends_with(&name)).then(Vec::new);
