@@ -103,15 +103,28 @@ fn me() -> Recipient {
         received: set(&format!("{UUID}:1-9")),
         version: "9.7.4".to_owned(),
         failed_donor: None,
+        failures: 0,
     }
 }
 
 #[test]
 fn a_failed_donor_is_chosen_only_if_there_is_no_other() {
-    let recipient = Recipient { failed_donor: Some("a".to_owned()), ..me() };
+    let recipient = Recipient { failed_donor: Some("a".to_owned()), failures: 2, ..me() };
     let chosen = |all: &[Candidate]| choose(all, &recipient, None).map(|best| best.id.clone());
     assert_eq!(chosen(&[replica("a"), primary("p")]), Ok("p".to_owned()));
     assert_eq!(chosen(&[replica("a")]), Ok("a".to_owned()));
+}
+
+#[test]
+fn a_replica_with_xa_replaces_the_primary_after_three_failures() {
+    let chosen = |other: Candidate, failures| {
+        let recipient = Recipient { failed_donor: Some("p".to_owned()), failures, ..me() };
+        choose(&[other, primary("p")], &recipient, None).map(|best| best.id.clone())
+    };
+    let with_xa = || Candidate { clone_may_deadlock: true, ..replica("a") };
+    assert_eq!(chosen(replica("a"), 2), Ok("a".to_owned()));
+    assert_eq!(chosen(with_xa(), 2), Ok("p".to_owned()));
+    assert_eq!(chosen(with_xa(), 3), Ok("a".to_owned()));
 }
 
 #[test]

@@ -323,7 +323,7 @@ impl Rebuild {
             let forgotten = forgotten_by_leader(cx, &received);
             received.subtract(&forgotten)
         });
-        let keeps_failing = self.active_job().is_some_and(|job| job.journal.tries >= 2);
+        let failures = self.active_job().map_or(0, |job| job.journal.tries);
         // Another replica may lack the same databases or tables.
         let primary =
             || cx.core.leader().filter(|_| self.missing_data.has_missing_data()).map(ToString::to_string);
@@ -337,7 +337,8 @@ impl Rebuild {
             recipient: Recipient {
                 id: me.to_string(),
                 received: received.unwrap_or_default(),
-                failed_donor: keeps_failing.then(|| self.donor_name()),
+                failed_donor: (failures > 0).then(|| self.donor_name()),
+                failures,
                 version: server.map(|server| server.version.clone()).unwrap_or_default(),
             },
             me,

@@ -8,6 +8,10 @@ use xenon_gtid::GtidSet;
 
 /// The donor's maximum lag, which limits the catch-up. The Go version of Xenon has the same limit.
 const LAG_MAX_S: u64 = 100;
+/// After this many failed attempts, another donor is preferred to the last one, even the primary.
+const FAILURES_BEFORE_OTHER_DONOR: u32 = 2;
+/// A replica that applies XA transactions will probably fail too, so the last donor gets one more attempt before it.
+const FAILURES_BEFORE_XA_REPLICA: u32 = 3;
 const TABLES_SHOWN: usize = 3;
 
 /// A possible donor's reported state.
@@ -59,8 +63,10 @@ pub struct Recipient {
     pub received: GtidSet,
     /// The version of its mysqld; empty when not known.
     pub version: String,
-    /// The last donor of a rebuild that keeps failing. Any other donor is preferred, even the primary.
+    /// The donor of the last failed attempt of this rebuild.
     pub failed_donor: Option<String>,
+    /// The number of failed attempts.
+    pub failures: u32,
 }
 
 /// No member can be the donor.
@@ -198,9 +204,11 @@ pub fn choose<'a>(
 /// Lower is better. A donor that CLONE does not support would need a backup tool on both hosts.
 fn rank<'a>(candidate: &'a Candidate, recipient: &Recipient) -> impl Ord + use<'a> {
     let lag = candidate.lag_s.unwrap_or(0);
+    let has_failed = recipient.failed_donor.as_ref() == Some(&candidate.id);
     (
         !can_clone(&candidate.version, &recipient.version),
-        recipient.failed_donor.as_ref() == Some(&candidate.id),
+        candidate.clone_may_deadlock && recipient.failures < FAILURES_BEFORE_XA_REPLICA,
+        has_failed && recipient.failures >= FAILURES_BEFORE_OTHER_DONOR,
         candidate.clone_may_deadlock,
         candidate.leads,
         candidate.is_far,

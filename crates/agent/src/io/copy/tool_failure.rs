@@ -4,6 +4,7 @@ use super::JobError;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use xenon_backup::CopyError;
 
 /// Long enough for the remaining attempts of a rebuild, and for the rebuild of another node.
 const REMEMBERED_FOR: Duration = Duration::from_secs(600);
@@ -13,9 +14,17 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(600);
 pub(crate) struct ToolFailure(watch::Sender<Option<(Instant, String)>>);
 
 impl ToolFailure {
+    /// Takes the error of a copy by any method.
     pub(super) fn record(&self, error: &JobError) {
-        if matches!(error, JobError::Copy(error) if error.rules_out_tool()) {
-            self.0.send_replace(Some((Instant::now(), error.to_string())));
+        match error {
+            JobError::Copy(cause) if cause.rules_out_tool() => {
+                self.0.send_replace(Some((Instant::now(), error.to_string())));
+            }
+            // The logical copy has given way too. Under frequent schema changes only the tool can succeed.
+            JobError::Copy(CopyError::DonorBusy { .. }) => {
+                self.0.send_replace(None);
+            }
+            _ => {}
         }
     }
 
@@ -43,6 +52,21 @@ mod tests {
         failure.record(&StreamError::GaveWay { blocker: None }.into());
         assert!(failure.obstacle().is_some_and(|why| why.contains("clients waited")));
         tokio::time::advance(2 * REMEMBERED_FOR).await;
+        assert_eq!(failure.obstacle(), None);
+    }
+
+    #[test]
+    fn the_methods_alternate_while_both_give_way() {
+        let failure = ToolFailure::default();
+        let record = |error: CopyError| failure.record(&JobError::Copy(error));
+        record(StreamError::GaveWay { blocker: None }.into());
+        assert!(failure.obstacle().is_some());
+        record(StreamError::AppliedXa.into());
+        assert!(failure.obstacle().is_some());
+        record(CopyError::DonorBusy {
+            what: "copying".to_owned(),
+            cause: "a schema change waited".to_owned(),
+        });
         assert_eq!(failure.obstacle(), None);
     }
 }
