@@ -6,6 +6,7 @@ use std::str::FromStr;
 use mysql_async::Row;
 use tokio::time::Instant;
 use xenon_dialect::{Dialect, new_semi_sync_name};
+use xenon_gtid::GtidSet;
 use xenon_plan::SqlError;
 use xenon_plan::observation::{
     CommitSync, ReceiverState, RedoSync, Replication, SemiSyncReplica, SemiSyncSource, ServerState,
@@ -147,6 +148,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         commits: commit_sync(&column(14), &column(15)),
         repoint_drops_relay_logs: false,
         has_ordered_gtids: false,
+        logged: GtidSet::new(),
         dir: None,
         gtid_domain: 0,
         waits_for_one: false,

@@ -25,6 +25,8 @@ pub struct ServerState {
     pub super_read_only: bool,
     /// `@@gtid_executed`.
     pub executed: GtidSet,
+    /// MariaDB: the part of `executed` that `@@gtid_binlog_state` names.
+    pub logged: GtidSet,
     /// The commits in progress that `executed` lacks (`@@gtid_owned`), read after the semi-sync status; `None` = not known.
     pub under_way: Option<GtidSet>,
     /// `@@gtid_purged`: part of `executed` whose binlog is gone.

@@ -184,6 +184,7 @@ impl World {
         let mut state = ServerState {
             // The set includes commits that wait for an acknowledgement.
             executed: self.visible_set(at, &server.in_binlog),
+            logged: visible_set(&server.in_binlog, None),
             under_way: Some(GtidSet::new()),
             purged: GtidSet::new(),
             super_read_only: state.read_only,

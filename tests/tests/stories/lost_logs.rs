@@ -4,7 +4,7 @@ use crate::lost_rows::simulate_reboot;
 use anyhow::{Context, Result, ensure};
 use std::process::Command;
 use xenon_api::Request;
-use xenon_testkit::{Flavor, LocalCluster, Node, Options, Signal};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Node, Options, Signal};
 use xenon_tests::{HEALS, OUTAGE_TIMEOUT, REBUILT, Story, create_on_hosts, options_of};
 
 /// The roles in a cluster whose replica `stale` is down, and has one of the rows in `app.t`.
@@ -310,17 +310,48 @@ async fn nightly_reset_replicas_are_rebuilt_while_the_primary_serves() -> Result
     story.end(2, Vec::new()).await.map(drop)
 }
 
-/// The replica keeps `gtid_slave_pos`, and forgets the former primary.
-#[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_reset_mariadb_replica_is_rebuilt() -> Result<()> {
+/// Returns a MariaDB cluster with ten rows from two primaries, and the former and the current primary.
+async fn begin_after_a_mariadb_switchover() -> Result<(Story, usize, usize)> {
     let (story, old) = Story::quiet_on(LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?).await?;
     let new = (old + 1) % 3;
     story.insert_ids(old, 0..5).await?;
     story.hand_over(old, new).await?;
+    story.wait_for_status(new, "it is the primary", |status| status.leads() && status.mysql.writable).await?;
     story.insert_ids(new, 5..10).await?;
     story.wait_for_count(old, "app.t", 10).await?;
+    Ok((story, old, new))
+}
+
+/// The replica keeps `gtid_slave_pos`, and forgets the former primary.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_reset_mariadb_replica_is_rebuilt() -> Result<()> {
+    let (story, old, _) = begin_after_a_mariadb_switchover().await?;
     story.run_on(old, "RESET MASTER").await?;
     story.rebuilt(old, REBUILT).await?;
     story.wait_for_count(old, "app.t", 10).await?;
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_reset_mariadb_replica_is_rebuilt_although_its_log_has_grown_again() -> Result<()> {
+    a_reset_during_an_agent_fault_is_noticed(|node| Fault::Stop(node, FaultTarget::Agent)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_mariadb_replica_that_was_reset_without_its_agent_is_rebuilt() -> Result<()> {
+    a_reset_during_an_agent_fault_is_noticed(|node| Fault::Kill(node, FaultTarget::Agent)).await
+}
+
+/// The agent never sees a shorter log, because the new one has outgrown the old one by its next observation.
+async fn a_reset_during_an_agent_fault_is_noticed(fault_of: fn(usize) -> Fault) -> Result<()> {
+    let (story, old, new) = begin_after_a_mariadb_switchover().await?;
+    wait_until_recorded(&story, old, new).await?;
+    let fault = story.cluster.strike(fault_of(old)).await?;
+    story.run_on(old, "RESET MASTER").await?;
+    story.insert_ids(new, 10..300).await?;
+    story.wait_for_count(old, "app.t", 300).await?;
+    story.cluster.heal(fault).await?;
+    story.rebuilt(old, REBUILT).await?;
+    story.wait_for_count(old, "app.t", 300).await?;
     story.cluster.end()
 }

@@ -87,6 +87,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
             None
         },
         executed: link.mariadb_cache.with_terms(applied.clone()),
+        logged,
         // The position already includes the commits that wait.
         under_way: Some(GtidSet::new()),
         purged: GtidSet::new(),

@@ -30,6 +30,9 @@ struct SavedPosition {
     /// MariaDB: the part of `executed` that no crash recovery removes.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     settled: GtidSet,
+    /// MariaDB: the part of `executed` that the binary log named.
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    logged: GtidSet,
     /// S3.26: the part of `executed` that the server has never applied.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     skipped: GtidSet,
@@ -99,6 +102,7 @@ impl PositionFile {
             unsynced_in_boot: if state.commits.binlog { None } else { cx.agent.boot.clone() },
             shrunk_in,
             settled: self.settle(cx.now, settled, state),
+            logged: state.logged.clone(),
             skipped: self.find_skipped(local, state),
             applies_unlogged: !state.log_replica_updates,
             complete_until_unix_ms: self.complete_until(cx, state),
@@ -183,6 +187,9 @@ impl PositionFile {
         if stayed_open || !state.has_ordered_gtids {
             return !is_executed(&last.executed, state);
         }
+        if !self.is_agent_resetting && has_forgotten_writers(&last.logged, state) {
+            return true;
+        }
         let previous = match local.server() {
             Some(previous) if self.is_observed => previous,
             // The server may have gone through crash recovery since the position was recorded.
@@ -264,6 +271,15 @@ impl PositionFile {
 
 fn is_executed(set: &GtidSet, state: &ServerState) -> bool {
     state.reaches(&state.executed, &without_deleted_domains(set, &state.executed))
+}
+
+/// MariaDB: returns whether the server has replicated up to the end of `logged`, and yet lacks a part of it.
+///
+/// Crash recovery removes only the end of a log, so this shows a reset, however far the new log has grown since.
+fn has_forgotten_writers(logged: &GtidSet, state: &ServerState) -> bool {
+    let expected = without_deleted_domains(logged, &state.logged);
+    let replicated = state.executed.without_uuid(&state.server_uuid);
+    state.reaches(&replicated, &expected) && !state.executed.contains_set(&expected)
 }
 
 /// Returns whether other members depend on this server's transactions. An operator may reset a server that is not a

@@ -71,6 +71,7 @@ pub(crate) fn fresh_server() -> ServerState {
         offline_mode: false,
         repoint_drops_relay_logs: false,
         has_ordered_gtids: false,
+        logged: GtidSet::new(),
         dir: None,
         gtid_domain: 0,
         waits_for_one: false,
