@@ -8,6 +8,13 @@ use xenon_tests::{COMES_UP, HEALS, create_on_hosts, options_of};
 
 const WAITING: &str = "SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_master_wait_sessions'";
 
+async fn wait_for_waiting_commit(cluster: &LocalCluster, primary: usize) -> Result<()> {
+    let mut admin = cluster.admin(primary).await?;
+    let waits =
+        async || admin.row::<(String, u32)>(WAITING, HEALS).await.ok().filter(|(_, count)| *count > 0);
+    cluster.wait_until(HEALS, "the statement waits for a replica", waits).await.map(drop)
+}
+
 /// Kills the primary while `statement` waits for its acknowledgement, and returns the next primary.
 async fn crash_during(
     cluster: &LocalCluster,
@@ -21,10 +28,7 @@ async fn crash_during(
         stopped.push(cluster.strike(Fault::Stop(replica, FaultTarget::Mysqld)).await?);
     }
     let call = tokio::spawn(async move { client.run(&statement, HEALS).await });
-    let mut admin = cluster.admin(primary).await?;
-    let waits =
-        async || admin.row::<(String, u32)>(WAITING, HEALS).await.ok().filter(|(_, count)| *count > 0);
-    cluster.wait_until(HEALS, "the statement waits for a replica", waits).await?;
+    wait_for_waiting_commit(cluster, primary).await?;
     // With one replica gone, no election succeeds without the statement in the crashed primary's log.
     cluster.kill_node(replicas[0])?;
     cluster.strike(Fault::Kill(primary, FaultTarget::Mysqld)).await?;
@@ -88,6 +92,60 @@ async fn one_phase_commits_are_told_from_unlogged_branches_on_mariadb() -> Resul
     for decision in ["ran XA COMMIT 'x'", "ran XA ROLLBACK 'u'", "ran XA COMMIT 'xenon-redo'"] {
         ensure!(logs.contains(decision), "no agent {decision}");
     }
+    cluster.end()
+}
+
+/// The server logs an interrupted `DROP TABLE` when it starts, which is before the agent decides the branches.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_one_phase_commit_survives_an_interrupted_drop_table_on_mariadb() -> Result<()> {
+    let cluster = LocalCluster::create(options_of(Flavor::MariaDb, 3)?)?;
+    let primary = cluster.serve(COMES_UP).await?;
+    let replicas = [(primary + 1) % 3, (primary + 2) % 3];
+    let node = cluster.node(primary)?;
+    let mut admin = cluster.admin(primary).await?;
+    admin.run("CREATE TABLE app.t (id INT PRIMARY KEY); CREATE TABLE app.dropped (id INT)", HEALS).await?;
+    admin.run("INSERT INTO app.t VALUES (1)", HEALS).await?;
+    expect_everywhere(&cluster, &[1], 0).await?;
+    let checkpoint = node.data().join("xenon-prepared-xa");
+    cluster.wait_until(HEALS, "the checkpoint is saved", async || checkpoint.exists().then_some(())).await?;
+    let mut committer = Sql::connect(&node, &cluster.accounts().app).await?;
+    let mut inserter = Sql::connect(&node, &cluster.accounts().app).await?;
+    let mut dropper = Sql::connect(&node, &cluster.accounts().app).await?;
+    committer.run("XA START 'x'; INSERT INTO app.t VALUES (2); XA END 'x'", HEALS).await?;
+
+    for replica in replicas {
+        cluster.strike(Fault::Stop(replica, FaultTarget::Mysqld)).await?;
+    }
+    tokio::spawn(async move { committer.run("XA COMMIT 'x' ONE PHASE", HEALS).await });
+    wait_for_waiting_commit(&cluster, primary).await?;
+    // A second commit holds the lock of the binary log while it waits for the first one, so the drop is not logged.
+    let before: String = admin.row("SELECT @@gtid_binlog_pos", HEALS).await?;
+    tokio::spawn(async move { inserter.run("INSERT INTO app.t VALUES (3)", HEALS).await });
+    let is_logged = async || {
+        let position: String = admin.row("SELECT @@gtid_binlog_pos", HEALS).await.ok()?;
+        (position != before).then_some(())
+    };
+    cluster.wait_until(HEALS, "the second commit is logged", is_logged).await?;
+    tokio::spawn(async move { dropper.run("DROP TABLE app.dropped", HEALS).await });
+    let definition = node.data().join("app/dropped.frm");
+    cluster.wait_until(HEALS, "the table is gone", async || (!definition.exists()).then_some(())).await?;
+    cluster.crash_all_nodes()?;
+
+    // The drop is errant, so a rebuild follows and would hide a wrong decision. Without the third node, the agent first
+    // prepares the crashed server to acknowledge.
+    cluster.start_agent(primary)?;
+    cluster.start_agent(replicas[0])?;
+    let has_decided =
+        async || std::fs::read_to_string(node.agent_log()).ok().filter(|log| log.contains("ran XA"));
+    let log = cluster.wait_until(HEALS, "the agent has decided the branch", has_decided).await?.value;
+    ensure!(log.contains("ran XA COMMIT 'x'"), "the agent has rolled back a logged commit");
+    let server_log = std::fs::read_to_string(node.server_log())?;
+    ensure!(
+        server_log.contains("DDL_LOG: Crash recovery executed"),
+        "the crash has not interrupted the drop"
+    );
+    cluster.start_agent(replicas[1])?;
+    expect_everywhere(&cluster, &[1, 2, 3], 0).await?;
     cluster.end()
 }
 

@@ -35,9 +35,12 @@ impl XaState {
                     tail = (transaction.end == position && file.ends_with(&name)).then(Vec::new);
                     return;
                 };
-                if std::mem::take(&mut was_restarted) {
-                    // The server wrote again, so that earlier crash was recovered. Recovery does not move the position.
+                // Statements can precede the agent's recovery: the server logs interrupted DDL at its start, and an
+                // operator may run FLUSH. A marker or a commit cannot.
+                if was_restarted && transaction.kind != TransactionKind::Ddl {
+                    // That earlier crash was recovered. Recovery does not move the position.
                     tail.clear();
+                    was_restarted = false;
                 }
                 if transaction.kind == TransactionKind::Dml && transaction.is_two_phase {
                     tail.push(LoggedPrepare {
