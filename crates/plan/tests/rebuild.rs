@@ -116,15 +116,20 @@ fn a_failed_donor_is_chosen_only_if_there_is_no_other() {
 }
 
 #[test]
-fn a_replica_with_xa_replaces_the_primary_after_three_failures() {
+fn a_replica_with_xa_replaces_the_primary_only_after_the_short_pauses() {
     let chosen = |other: Candidate, failures| {
         let recipient = Recipient { failed_donor: Some("p".to_owned()), failures, ..me() };
         choose(&[other, primary("p")], &recipient, None).map(|best| best.id.clone())
     };
     let with_xa = || Candidate { clone_may_deadlock: true, ..replica("a") };
     assert_eq!(chosen(replica("a"), 2), Ok("a".to_owned()));
-    assert_eq!(chosen(with_xa(), 2), Ok("p".to_owned()));
-    assert_eq!(chosen(with_xa(), 3), Ok("a".to_owned()));
+    let has_short_pause = |failures: &u32| retry_delay_s(failures + 1, true).is_some_and(|pause| pause <= 60);
+    let quick_attempts = (0..).take_while(has_short_pause).count() as u32;
+    for failures in 1..quick_attempts {
+        assert_eq!(chosen(with_xa(), failures), Ok("p".to_owned()), "after {failures} failures");
+    }
+    assert!(retry_delay_s(quick_attempts + 1, true).is_some(), "no attempt is left for the replica");
+    assert_eq!(chosen(with_xa(), quick_attempts), Ok("a".to_owned()));
 }
 
 #[test]

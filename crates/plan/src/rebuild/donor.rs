@@ -10,8 +10,9 @@ use xenon_gtid::GtidSet;
 const LAG_MAX_S: u64 = 100;
 /// After this many failed attempts, another donor is preferred to the last one, even the primary.
 const FAILURES_BEFORE_OTHER_DONOR: u32 = 2;
-/// A replica that applies XA transactions will probably fail too, so the last donor gets one more attempt before it.
-const FAILURES_BEFORE_XA_REPLICA: u32 = 3;
+/// A replica that applies XA transactions will probably fail too, so it gets none of the attempts with a short pause. A donor
+/// that has only given way to its clients would otherwise wait five minutes for its next turn.
+const FAILURES_BEFORE_XA_REPLICA: u32 = 4;
 const TABLES_SHOWN: usize = 3;
 
 /// A possible donor's reported state.
