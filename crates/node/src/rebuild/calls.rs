@@ -155,6 +155,9 @@ impl Rebuild {
         if self.job.as_ref().is_some_and(|job| job.journal.import.is_some()) {
             return self.check_import_copy(cx, out);
         }
+        if self.cancel_if_fit_to_lead(cx, out) {
+            return;
+        }
         if cx.leads() {
             let what = "this node leads now, and a leader is never rebuilt";
             return self.on_check_refused(
@@ -223,6 +226,17 @@ impl Rebuild {
             self.cancel_unnecessary(cx, out);
         }
         true
+    }
+
+    /// Cancels the automatic rebuild of a node that has lost its reason, as by a rewind, and has been elected since. A leader
+    /// does not replicate, so its attempts would otherwise fail one by one. Returns whether it did.
+    pub(super) fn cancel_if_fit_to_lead(&mut self, cx: &Context, out: &mut Out) -> bool {
+        let is_automatic = self.job.as_ref().is_some_and(|job| job.journal.automatic);
+        let is_fit = cx.core.is_open_leader() && self.need_of_rebuild(cx).is_none();
+        if is_automatic && is_fit {
+            self.cancel_unnecessary(cx, out);
+        }
+        is_automatic && is_fit
     }
 
     /// Cancels an automatic rebuild that would replace the only copy of some data. Returns whether it did.

@@ -230,6 +230,9 @@ impl Rebuild {
         out: &mut Out,
         is_truncating: bool,
     ) -> Option<RebuildEffect> {
+        if self.cancel_if_fit_to_lead(cx, out) {
+            return None;
+        }
         if cx.leads() {
             self.attempt_failed(cx, out, "this node leads now, and a leader is never rebuilt", true);
             return None;
