@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use std::time::Instant;
-use xenon_api::{JobPhase, JobState, NodeState};
+use xenon_api::{JobPhase, JobState, NodeState, NodeStatus};
 use xenon_election::Rejoin;
-use xenon_tests::{HEALS, REBUILT, STATEMENT_TIMEOUT, Story};
+use xenon_tests::{HEALS, REBUILT, STATEMENT_TIMEOUT, Story, xenoncli};
 
 /// Repeats the node's errant transaction on the primary, with the same GTID.
 async fn repeat_on_primary(story: &Story, node: usize) -> Result<()> {
@@ -82,6 +82,36 @@ async fn nightly_cancels_rebuild_when_resolved_after_copy() -> Result<()> {
     ensure!(uuid(&story, node).await? != before, "it has a copy");
     story.end(2, Vec::new()).await?;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_new_primary_cancels_its_rebuild_before_the_copy() -> Result<()> {
+    Box::pin(new_primary_cancels_its_rebuild(JobPhase::Check)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_new_primary_cancels_its_rebuild_after_the_copy() -> Result<()> {
+    Box::pin(new_primary_cancels_its_rebuild(JobPhase::Stop)).await
+}
+
+/// The node's priority makes it the primary as soon as its errant transaction is resolved.
+async fn new_primary_cancels_its_rebuild(phase: JobPhase) -> Result<()> {
+    if xenon_tests::skip_without_pause_support() {
+        return Ok(());
+    }
+    let (story, leader) = Story::begin(3).await?;
+    let node = (leader + 1) % 3;
+    story.pause_at(node, phase.word())?;
+    story.make_invalid(node).await?;
+    story.job(node, "the rebuild waits", REBUILT, |job| job.phase == phase).await?;
+    let name = story.cluster.node(node)?.id().to_string();
+    xenoncli(&story.cluster, leader, &["cluster", "set", &name, "--priority", "10"])?;
+    repeat_on_primary(&story, node).await?;
+    story.wait_for_status(node, "it is the primary", NodeStatus::takes_writes).await?;
+    story.pause_at(node, "")?;
+    let job = story.job(node, "it is over", HEALS, |job| !job.is_active()).await?;
+    ensure!(job.state == JobState::Cancelled && job.last_error.is_empty(), "{job:#?}");
+    story.end(2, Vec::new()).await.map(drop)
 }
 
 /// W3: a write arrives between the verification of the copy and the shutdown of mysqld.
