@@ -1,6 +1,7 @@
 //! Sends the steps of an import to the agents, which do the work, and waits for their results.
 
 use crate::agents::RETRY_INTERVAL;
+use crate::joining::formation_reasons;
 use crate::{Agents, Answer, Attempt, Failure, Outcome, REQUEST_TIMEOUT, Wait, ask_each, leader, wait_until};
 use std::time::Duration;
 use xenon_api::{ImportPhase, ImportRequest, ImportStatus, NodeStatus, Refusal, Reply, Request, Response};
@@ -28,10 +29,7 @@ impl Survey {
     /// # Errors
     /// That node has no import.
     pub async fn take(agents: &impl Agents, first: NodeStatus) -> Outcome<Survey> {
-        let Some(own) = first.import else {
-            return Err(Failure::new("this node has no import, or it is finished or aborted")
-                .hint("see xenoncli import --help"));
-        };
+        let Some(own) = first.import else { return Err(no_import(&first)) };
         let members = first.members.iter().filter(|member| !member.witness).map(|member| &member.id);
         let ids: Vec<_> =
             if first.members.is_empty() { own.nodes.iter().collect() } else { members.collect() };
@@ -52,6 +50,15 @@ impl Survey {
     /// Returns whether every node has an import that satisfies `holds`.
     pub fn all(&self, holds: impl Fn(&ImportStatus) -> bool) -> bool {
         self.answers.iter().all(|answer| import_of(answer).is_some_and(&holds))
+    }
+}
+
+/// A node that waits at an obstacle of `bootstrap.import-from` has no import yet.
+fn no_import(status: &NodeStatus) -> Failure {
+    match formation_reasons(status).next() {
+        Some(reason) => Failure::new(format!("no import has begun: {reason}")).hint("see xenoncli status"),
+        None => Failure::new("this node has no import, or it is finished or aborted")
+            .hint("see xenoncli import --help"),
     }
 }
 

@@ -81,7 +81,7 @@ impl Joining {
                 agents.note(&format!("waiting for {awaited}"));
             }
             if self.imports {
-                for reason in formation_reasons(&answers) {
+                for reason in statuses(&answers).flat_map(formation_reasons) {
                     if reasons.insert(reason.clone()) {
                         agents.note(&reason);
                     }
@@ -132,10 +132,11 @@ async fn remove_replaced(
     resize(agents, &Resize { members, remove_only: true }, limit).await.map(drop)
 }
 
-/// Returns the members' reasons for not forming the cluster, which include the obstacles to an import.
-fn formation_reasons(answers: &[Answer]) -> impl Iterator<Item = String> {
-    let warnings = statuses(answers).flat_map(|status| status.typed_warnings().to_vec());
+/// Returns a member's reasons for not forming the cluster, which include the obstacles to an import.
+pub(crate) fn formation_reasons(status: &NodeStatus) -> impl Iterator<Item = String> {
+    let warnings = status.typed_warnings().to_vec();
     warnings
+        .into_iter()
         .filter(|it| [Code::FormationWaiting, Code::FormationRefused].contains(&it.code))
         .map(|it| it.message)
 }

@@ -1,6 +1,6 @@
 //! Collects the facts by which an import is judged.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mysql_async::Row;
@@ -23,7 +23,7 @@ const DATABASES_MAX: usize = 20;
 /// Selects the user, host and plugin of the accounts and roles that the server has not created itself.
 pub const OWN_ACCOUNTS: &str = "SELECT User, Host, plugin FROM mysql.user \
      WHERE User NOT IN ('mysql.sys', 'mysql.session', 'mysql.infoschema', 'mariadb.sys') ORDER BY 1, 2";
-const PLUGINS: &str = "SELECT PLUGIN_NAME FROM information_schema.PLUGINS \
+const PLUGINS: &str = "SELECT PLUGIN_NAME, PLUGIN_LIBRARY FROM information_schema.PLUGINS \
      WHERE PLUGIN_TYPE = 'AUTHENTICATION' AND PLUGIN_STATUS = 'ACTIVE'";
 
 fn statements(dialect: &Dialect) -> String {
@@ -122,7 +122,7 @@ impl MysqlClient {
             replicates_from: None,
             galera_nodes: 0,
             accounts: Vec::new(),
-            plugins: BTreeSet::new(),
+            plugins: BTreeMap::new(),
             missing_definers: Vec::new(),
             databases: Vec::new(),
             row_bytes: 0,
@@ -146,7 +146,7 @@ impl MysqlClient {
         facts.replicates_from = rows(3).find(is_started).map(|row| channel_of(row).from.to_string());
         facts.galera_nodes = u32::try_from(number(sets.get(4), 1)).unwrap_or(u32::MAX);
         facts.accounts = rows(5).map(account_of).collect();
-        facts.plugins = rows(6).filter_map(|row| text(row, 0)).collect();
+        facts.plugins = rows(6).filter_map(|row| Some((text(row, 0)?, text(row, 1)))).collect();
         self.add_settings(&mut facts, deadline).await?;
         Ok(facts)
     }

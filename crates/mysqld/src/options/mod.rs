@@ -143,7 +143,7 @@ impl Defaults {
     }
 
     /// Returns whether the options load this plugin library.
-    pub(crate) fn loads(&self, library: &str) -> bool {
+    pub fn loads(&self, library: &str) -> bool {
         self.options.iter().any(|(name, value)| {
             (name == "plugin_load" || name == "plugin_load_add") && value.to_string_lossy().contains(library)
         })

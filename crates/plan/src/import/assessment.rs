@@ -1,7 +1,7 @@
 //! Decides whether a source can be imported into one node, before anything changes.
 
 use super::settings::{self, Difference, NodeSettings};
-use super::{LISTED_MAX, Obstacle, Risk};
+use super::{LISTED_MAX, Obstacle, Risk, plugins};
 use crate::brief;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -46,8 +46,8 @@ pub struct ImportFacts {
     pub galera_nodes: u32,
     /// The accounts and roles, without the server's own.
     pub accounts: Vec<ImportAccount>,
-    /// The active authentication plugins.
-    pub plugins: BTreeSet<String>,
+    /// The active authentication plugins, each with its library unless it is built in.
+    pub plugins: BTreeMap<String, Option<String>>,
     /// The definers of views and stored programs that are no account.
     pub missing_definers: Vec<String>,
     /// The databases that have content, or the first of them.
@@ -305,18 +305,7 @@ impl Assessment {
 
     fn check_accounts(&mut self, source: &ImportFacts, node: &ImportFacts, agent_user: &str) {
         let (kept, copied): (Vec<_>, Vec<_>) = source.accounts.iter().partition(|it| node.has_account(it));
-        let lacks_plugin = |it: &&ImportAccount| !it.plugin.is_empty() && !node.plugins.contains(&it.plugin);
-        let locked_out: Vec<_> = copied.iter().copied().filter(lacks_plugin).collect();
-        if let Some(first) = locked_out.first() {
-            self.refuse(
-                format!("the node lacks the authentication plugin of {}", names(&locked_out)),
-                format!(
-                    "load {} on the nodes (MySQL 8.4: mysql_native_password = ON), or give these accounts another \
-                     plugin on the source with ALTER USER … IDENTIFIED WITH",
-                    first.plugin
-                ),
-            );
-        }
+        self.check_plugins(source, node, &copied);
         let rivals: Vec<_> = copied.iter().copied().filter(|it| it.user == agent_user).collect();
         if !rivals.is_empty() {
             self.refuse(
@@ -336,6 +325,29 @@ impl Assessment {
                 listed(source.missing_definers.iter().cloned())
             ));
         }
+    }
+
+    fn check_plugins(&mut self, source: &ImportFacts, node: &ImportFacts, copied: &[&ImportAccount]) {
+        let lacks_plugin =
+            |it: &&ImportAccount| !it.plugin.is_empty() && !node.plugins.contains_key(&it.plugin);
+        let locked_out: Vec<_> = copied.iter().copied().filter(lacks_plugin).collect();
+        if locked_out.is_empty() {
+            return;
+        }
+        let missing: BTreeSet<&str> = locked_out.iter().map(|it| it.plugin.as_str()).collect();
+        let lines = plugins::lines(source, node.dialect, missing.iter().copied());
+        let mut remedy = format!(
+            "give these accounts another plugin than {} on the source, with ALTER USER … IDENTIFIED WITH",
+            listed(missing.iter().map(ToString::to_string))
+        );
+        if !lines.is_empty() {
+            remedy = format!(
+                "set this in each node's option file, and restart its mysqld: {}; or {remedy}",
+                lines.join("; ")
+            );
+        }
+        self.refuse(format!("the node lacks the authentication plugin of {}", names(&locked_out)), remedy);
+        self.option_lines.extend(lines);
     }
 
     fn check_data(&mut self, source: &ImportFacts, node: &ImportFacts) {

@@ -6,6 +6,7 @@ mod assessment;
 mod method;
 mod obstacle;
 mod pace;
+pub mod plugins;
 mod provider;
 pub mod settings;
 pub mod write_paths;

@@ -239,7 +239,7 @@ fn with_line(name: &str, what: String, line: String) -> Difference {
     Difference { risk: Risk { name: name.to_owned(), what, remedy }, line: Some(line), is_visible: true }
 }
 
-fn option_line(name: &str, value: &str) -> String {
+pub(super) fn option_line(name: &str, value: &str) -> String {
     if !value.is_empty() && value.chars().all(|char| char.is_ascii_alphanumeric() || "_-+:,./".contains(char))
     {
         return format!("{name} = {value}");

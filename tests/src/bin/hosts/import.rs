@@ -45,7 +45,7 @@ pub(crate) async fn move_in_and_back(server: Server) -> Result<()> {
     NODES[1].expect("xenoncli import cutover", 0, "").await?;
     NODES[2].run(&format!("{LOGIN} -e 'INSERT INTO shop.orders VALUES (3)'")).await?;
     NODES[0].expect(&format!("{LOGIN} {ROWS}"), 0, "1,2,3").await?;
-    has_the_settings_of_the_source(NODES[0]).await?;
+    has_the_settings_of_the_source(server, NODES[0]).await?;
     add_standby_site(&cluster).await?;
 
     let revert = async || NODES[2].expect("xenoncli import revert", 0, "accepts writes").await;
@@ -54,11 +54,26 @@ pub(crate) async fn move_in_and_back(server: Server) -> Result<()> {
     SOURCE.expect(&format!("mysql {ROWS}"), 0, "1,2,3,4").await.map(drop)
 }
 
-async fn has_the_settings_of_the_source(host: Host) -> Result<()> {
+async fn has_the_settings_of_the_source(server: Server, host: Host) -> Result<()> {
+    host.expect(&format!("{} -Ne 'SELECT CURRENT_USER()'", plugin_account(server).1), 0, "daemon@").await?;
     let settings =
         "-Ne 'SELECT CONCAT(@@time_zone, @@sql_mode, @@innodb_ft_min_token_size, @@global.wait_timeout)'";
     let line = format!("mysql --no-defaults -h127.0.0.1 -uweb -pweb {settings}");
     host.expect(&line, 0, "+08:002999").await.map(drop)
+}
+
+/// Returns the statements that create an account whose plugin a new server does not load, and a client that uses it.
+fn plugin_account(server: Server) -> (&'static str, &'static str) {
+    match server {
+        Server::Mariadb => (
+            "INSTALL SONAME 'auth_ed25519'; CREATE USER daemon IDENTIFIED VIA ed25519 USING PASSWORD('secret')",
+            "mysql --no-defaults -h127.0.0.1 -udaemon -psecret",
+        ),
+        Server::Mysql => (
+            "INSTALL PLUGIN auth_socket SONAME 'auth_socket.so'; CREATE USER daemon@localhost IDENTIFIED WITH auth_socket",
+            "runuser -u daemon -- mysql --no-defaults --socket=/run/mysqld/mysqld.sock -udaemon",
+        ),
+    }
 }
 
 /// Follows docs/operate/sites.md. The new host must get the imported settings, although its command does not name the source.
@@ -79,8 +94,12 @@ async fn add_standby_site(cluster: &Cluster) -> Result<()> {
     STANDBY.expect(&setup, 0, "the cluster is ready").await?;
     STANDBY.expect("xenoncli status", 0, "standby").await?;
     STANDBY.expect(&setup.replace("west", "north"), 1, "another value of server.site").await?;
-    let has_the_settings = async || has_the_settings_of_the_source(STANDBY).await;
+    let has_the_settings = async || has_the_settings_of_the_source(cluster.server, STANDBY).await;
     cluster.eventually(SETTLES, "the new host has the settings", has_the_settings).await?;
+
+    // The package's hook must not wait until a standby member may lead.
+    cluster.server.install(STANDBY, Release::First).await?;
+    cluster.eventually(SETTLES, "the server is back", has_the_settings).await?;
 
     let report = STANDBY.run(DOCTOR).await?;
     ensure!(report.contains("server-ids") && !report.contains("server-variables"), "{report}");
@@ -106,5 +125,6 @@ async fn prepare_source(server: Server) -> Result<()> {
             "printf '%s\\n' '[mysqld]' {options} {own_options} >>{file}; sed -i /skip-log-bin/d {file}; systemctl restart {unit}"
         ))
         .await?;
+    SOURCE.run(&format!(r#"mysql -e "{}""#, plugin_account(server).0)).await?;
     SOURCE.run(DATA).await.map(drop)
 }

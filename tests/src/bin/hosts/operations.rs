@@ -133,7 +133,7 @@ pub(crate) async fn replace_host(cluster: &mut Cluster) -> Result<()> {
     cluster.wait_until_healthy().await?;
     let limits = format!("{LOCAL_CLIENT} -Ne 'SELECT @@max_sort_length, @@max_connections'");
     new.expect(&limits, 0, "555\t333").await?;
-    // The new host must be able to take over.
+    // The new host must be able to take over. On MySQL 8.4, that needs the plugin of the account `old`.
     first.expect("xenoncli switchover db4 --wait 60", 0, "db4").await?;
     new.expect(&replace, 0, "db3:8801 is not a member").await.map(drop)
 }
@@ -166,11 +166,7 @@ pub(crate) async fn replace_primary(cluster: &mut Cluster) -> Result<()> {
 async fn provision_like_the_others(cluster: &Cluster, new: Host) -> Result<()> {
     cluster.server.provision(new, &new.name(), cluster.release).await?;
     let secret = cluster.hosts[0].run("cat cluster.secret").await?;
-    new.run(&format!("echo {} >cluster.secret", secret.trim())).await?;
-    if cluster.server == Server::Mysql {
-        new.run("sed -i '1a loose_mysql_native_password = ON' /etc/mysql/my.cnf").await?;
-    }
-    Ok(())
+    new.run(&format!("echo {} >cluster.secret", secret.trim())).await.map(drop)
 }
 
 pub(crate) async fn reboot(cluster: &Cluster) -> Result<()> {

@@ -9,6 +9,7 @@ use std::path::Path;
 use xenon_mysqld::Defaults;
 
 const PROFILES: [&str; 3] = ["usr.sbin.mysqld", "usr.sbin.mariadbd", "mariadbd"];
+const KERNEL_SWITCH: &str = "/sys/module/apparmor/parameters/enabled";
 const DIRECTORY_OPTIONS: [&str; 5] = [
     "innodb_data_home_dir",
     "innodb_log_group_home_dir",
@@ -46,12 +47,18 @@ pub(super) async fn extend_profile(data_dir: &Path, defaults: &Defaults) -> Resu
         file.and_then(|mut file| writeln!(file, "\n{}", missing.join("\n")))
             .with_context(|| format!("cannot write {local}"))?;
         note(&format!("allowed {STATE_DIR} and the server's paths in {local}"));
-        // Packages install the profile even where the kernel has no AppArmor.
-        if let Err(error) = run("apparmor_parser", &["-r", &profile]).await {
+        // Packages install the profile even where the host has no AppArmor.
+        if let Err(error) = run("apparmor_parser", &["-r", &profile]).await
+            && is_enabled()
+        {
             note(&format!("xenoncli: warning: {error:#}"));
         }
     }
     Ok(())
+}
+
+fn is_enabled() -> bool {
+    std::fs::read_to_string(KERNEL_SWITCH).is_ok_and(|state| state.trim() == "Y")
 }
 
 fn rules<'a>(data_dir: &Path, option: impl Fn(&str) -> Option<&'a Path>) -> Vec<String> {

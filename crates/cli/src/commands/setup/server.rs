@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use xenon_dialect::Dialect;
 use xenon_mysqld::{Defaults, built_in_options, find_mysqld, program_dialect};
 use xenon_options::Template;
+use xenon_plan::import::plugins::LOAD_OPTION;
 
 const BASEDIRS: [&str; 2] = ["/usr", "/usr/local/mysql"];
 pub(super) const OVERRIDES_COMMENT: &str = "# The following lines override the included files.";
@@ -163,9 +164,12 @@ impl Server {
         let mut presets = as_lines(&presets);
         let mut overrides = super::standalone::inherited_lines(&self.defaults) + &as_lines(&options);
         if let Some(source) = source {
-            let (conflicting, open) = source.lines.iter().partition(|line| is_decided(&self.defaults, line));
-            presets += &source.section(open);
-            overrides += &source.section(conflicting);
+            // A `plugin_load` in the included files would empty the list of libraries.
+            let must_follow =
+                |line: &&String| is_decided(&self.defaults, line) || option_name(line) == LOAD_OPTION;
+            let (late, early) = source.lines.iter().partition(must_follow);
+            presets += &source.section(early);
+            overrides += &source.section(late);
         }
         format!(
             "# Xenon starts the server with this file, and adds the recommended options that it does not set.\n\

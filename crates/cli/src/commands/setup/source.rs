@@ -11,8 +11,8 @@ use std::time::Duration;
 use xenon_api::SourceLogin;
 use xenon_mysql::{MysqlClient, settle_tls};
 use xenon_plan::SqlError;
-use xenon_plan::import::ImportFacts;
 use xenon_plan::import::settings::{Difference, NodeSettings, compare, compare_members, zone_samples};
+use xenon_plan::import::{ImportFacts, plugins};
 
 const FACTS_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -93,8 +93,11 @@ fn lines_for(
     let times = zone_samples().filter_map(|time| Timestamp::from_second(time).ok());
     let zone_offsets: Vec<i32> = times.map(|time| zone.to_offset(time).seconds()).collect();
     let node = NodeSettings { dialect: server.dialect, variables: &variables, zone_offsets: &zone_offsets };
-    let lines: Vec<String> =
+    let mut lines: Vec<String> =
         compare(source, node).into_iter().filter_map(|difference| difference.line).collect();
+    lines.extend(plugins::lines_for_new_server(source, server.dialect, |library| {
+        server.defaults.loads(library)
+    }));
     for line in &lines {
         note(&printable(&format!("as on {source_name}: {line}")));
     }

@@ -25,7 +25,7 @@ fn server(version: &str, server_id: &str) -> ImportFacts {
         replicates_from: None,
         galera_nodes: 0,
         accounts: Vec::new(),
-        plugins: ["caching_sha2_password".to_owned()].into(),
+        plugins: [("caching_sha2_password".to_owned(), None)].into(),
         missing_definers: Vec::new(),
         databases: Vec::new(),
         row_bytes: 0,
@@ -87,6 +87,51 @@ fn each_obstacle_is_named() {
         change(&mut source, &mut node);
         let found = assess(&source, &node, "xenon").obstacles;
         assert!(matches!(&found[..], [only] if only.what.contains(wanted)), "{wanted}: {found:?}");
+    }
+}
+
+#[test]
+fn a_missing_plugin_gives_a_line_if_the_node_can_load_it() {
+    for (old, new, plugin, library, line) in [
+        ("9.7.4", "9.7.4", "auth_socket", Some("auth_socket.so"), Some("plugin_load_add = auth_socket.so")),
+        (
+            "10.11.9-MariaDB",
+            "11.8.2-MariaDB",
+            "ed25519",
+            Some("auth_ed25519.so"),
+            Some("plugin_load_add = auth_ed25519.so"),
+        ),
+        ("8.0.33", "8.4.2", "mysql_native_password", None, Some("loose_mysql_native_password = ON")),
+        ("8.4.2", "9.7.4", "mysql_native_password", None, None),
+    ] {
+        let mut source = ImportFacts { accounts: account("app", plugin), ..server(old, "9") };
+        source.plugins.insert(plugin.to_owned(), library.map(str::to_owned));
+        let node = server(new, "1");
+        let wanted = Vec::from_iter(line);
+
+        let found = assess(&source, &node, "xenon");
+        assert_eq!(found.option_lines, wanted);
+        let [obstacle] = &found.obstacles[..] else { panic!("{:?}", found.obstacles) };
+        assert!(obstacle.remedy.contains(line.unwrap_or(plugin)), "{obstacle:?}");
+        assert_eq!(plugins::lines_for_new_server(&source, node.dialect, |_| false), wanted);
+    }
+}
+
+#[test]
+fn a_new_server_loads_only_the_plugins_that_it_needs() {
+    let mut source = server("8.0.33", "9");
+    source.plugins.insert("auth_socket".to_owned(), Some("auth_socket.so".to_owned()));
+    source.plugins.insert("mysql_native_password".to_owned(), None);
+    for (user, plugin, is_loaded) in [
+        ("app", "caching_sha2_password", false),
+        ("app", "mysql_native_password", false),
+        ("app", "auth_socket", true),
+        ("app", "uninstalled", false),
+        ("rdsadmin", "auth_socket", false),
+    ] {
+        source.accounts = account(user, plugin);
+        let lines = plugins::lines_for_new_server(&source, source.dialect, |_| is_loaded);
+        assert!(lines.is_empty(), "{user} with {plugin}: {lines:?}");
     }
 }
 
