@@ -118,7 +118,7 @@ pub(crate) fn voters(status: &NodeStatus) -> impl Iterator<Item = &MemberStatus>
 }
 
 /// Returns the transactions that a server has executed or holds in its relay log.
-pub(crate) fn received(status: &NodeStatus) -> xenon_gtid::GtidSet {
+pub fn received(status: &NodeStatus) -> xenon_gtid::GtidSet {
     match &status.mysql.replication {
         Some(replication) => status.mysql.executed.union(&replication.retrieved),
         None => status.mysql.executed.clone(),

@@ -26,7 +26,7 @@ pub mod upgrade;
 mod work;
 mod zones;
 
-pub use cluster::{Cluster, Node, Silence, leader, leader_for};
+pub use cluster::{Cluster, Node, Silence, leader, leader_for, received};
 pub use failover::Failover;
 pub use finding::{Finding, Remedy};
 pub use health::Health;

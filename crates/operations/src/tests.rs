@@ -6,7 +6,7 @@ use crate::rolling::blocker::{self, Blocker, Settling, Unfit};
 use crate::rolling::order::{self, Step};
 use crate::rolling::versions;
 use crate::{Answer, Failure};
-use xenon_api::{JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
+use xenon_api::{Code, JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
 
 mod claims;
@@ -131,7 +131,7 @@ fn detects_blockers() {
         (2, Box::new(|status| status.mysql.semi_sync_replica = Some(false)), "acknowledge", true),
         (2, Box::new(|status| status.unfit = Some("its disk is full".to_owned())), "disk is full", true),
     ];
-    let none = Unfit::new();
+    let none = blocker::unfit(&[]);
     assert_eq!(blocker::first(&cluster(0, |_| {}), FIRST, Settling::Nobody, &none), None);
     for (node, change, words, transient) in table {
         let answers = cluster(node, change);
@@ -167,14 +167,31 @@ fn detects_blockers() {
 }
 
 #[test]
+fn after_a_package_upgrade_only_a_doubt_is_waited_for() {
+    for (reason, code, blocks) in [
+        ("it is no voter", Code::NeverLeads, false),
+        ("it is a delayed replica", Code::CannotLead, false),
+        ("it may lack transactions", Code::PossibleLoss, true),
+    ] {
+        let answers = cluster(2, |status| {
+            status.unfit = Some(reason.to_owned());
+            status.unfit_code = Some(code);
+        });
+        let blocker = blocker::first(&answers, FIRST, Settling::Node(THIRD), &Unfit::AllButDoubt);
+        assert_eq!(blocker.map(|it| it.transient), blocks.then_some(true), "{reason}");
+    }
+}
+
+#[test]
 fn a_standby_member_may_change_its_source_during_a_step() {
     let mut leader = leader();
     leader.members[2].standby = true;
     let mut standby = replica(THIRD);
     standby.mysql.replication.as_mut().expect("a replica").io_running = false;
     let answers = [leader, replica(SECOND), standby].map(there);
-    let is_transient =
-        |settling| blocker::first(&answers, FIRST, settling, &Unfit::new()).map(|blocker| blocker.transient);
+    let is_transient = |settling| {
+        blocker::first(&answers, FIRST, settling, &blocker::unfit(&[])).map(|blocker| blocker.transient)
+    };
     assert_eq!(is_transient(Settling::Node(SECOND)), Some(true));
     assert_eq!(is_transient(Settling::Nobody), Some(false));
 }

@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};
+use xenon_testkit::Flavor;
 use xenon_tests::http::{self, HttpResponse};
 use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options};
 
@@ -53,6 +54,32 @@ async fn static_variable_restarts_all_with_one_switchover() -> Result<()> {
     ensure!(served_by.len() == 2 && served_by[0] == leader, "one switchover: {served_by:?}");
     story.end(2, Vec::new()).await?;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restart_does_not_wait_for_the_delay_of_a_replica() -> Result<()> {
+    let (story, leader) = Story::begin_on_any_family(3).await?;
+    let cluster = &story.cluster;
+    let delayed = (leader + 1) % 3;
+    let set_delay = async |seconds: u32| {
+        cluster.kill_agent(delayed)?;
+        let threads = if cluster.base().flavor == Flavor::MariaDb { "" } else { "SQL_THREAD" };
+        let change = format!(
+            "STOP REPLICA {threads}; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = {seconds}; START REPLICA"
+        );
+        cluster.admin(delayed).await?.run(&change, HEALS).await?;
+        cluster.start_agent(delayed)
+    };
+    set_delay(3600).await?;
+    story.unfit(delayed, "SOURCE_DELAY is 3600 s", Instant::now(), HEALS).await?;
+    cluster.wait_all_following(2, HEALS).await?;
+    let before = cluster.mysqld(leader)?;
+
+    xenoncli(&story, leader, &["rolling", "restart", "--wait", "60"]).await?;
+    ensure!(cluster.mysqld(leader)? != before, "the last step has not run");
+    story.unfit(delayed, "SOURCE_DELAY is 3600 s", Instant::now(), HEALS).await?;
+    set_delay(0).await?;
+    story.end(2, Vec::new()).await.map(drop)
 }
 
 async fn ask(story: &Story, node: usize, method: &str, path: &str, body: &Value) -> Result<HttpResponse> {

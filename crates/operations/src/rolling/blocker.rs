@@ -37,14 +37,29 @@ pub(crate) struct Blocker {
     pub(crate) transient: bool,
 }
 
-/// The reason why each node could not lead at the start. These reasons count as intended and do not block.
-pub(crate) type Unfit = BTreeMap<String, String>;
+/// The reasons not to lead that count as intended, and do not block.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Unfit {
+    /// The reason that each node had at the start.
+    AtStart(BTreeMap<String, String>),
+    /// Another process has seen the start. Every reason may be a lasting one, except the doubt that catching up ends.
+    AllButDoubt,
+}
+
+impl Unfit {
+    fn is_intended(&self, status: &NodeStatus) -> bool {
+        match self {
+            Unfit::AtStart(reasons) => reasons.get(status.id.as_str()) == status.unfit.as_ref(),
+            Unfit::AllButDoubt => status.unfit_cause() != Some(Code::PossibleLoss),
+        }
+    }
+}
 
 /// Why each node may not lead.
 pub(crate) fn unfit(answers: &[Answer]) -> Unfit {
     let known =
         answers.iter().filter_map(|answer| Some((answer.id.clone(), answer.status()?.unfit.clone()?)));
-    known.collect()
+    Unfit::AtStart(known.collect())
 }
 
 /// Returns the first blocker. `wanted` is the expected leader.
@@ -86,7 +101,7 @@ fn node_blocker(status: &NodeStatus, primary: &NodeStatus, settles: bool, unfit:
         let may_pass = match reason {
             // A node that may have lost transactions is unfit too.
             NotReady::PossibleLoss => return None,
-            NotReady::Unfit(why) if unfit.get(id).is_some_and(|intended| intended == why) => return None,
+            NotReady::Unfit(_) if unfit.is_intended(status) => return None,
             NotReady::Removed
             | NotReady::Maintenance(_)
             | NotReady::Repairing(_)

@@ -11,6 +11,7 @@ use crate::{Agents, Answer, Failure, Outcome, SwitchedOver, Wait, leader, status
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use xenon_api::{Assignment, NodeStatus, Operation, Request, SystemTables};
+use xenon_diagnosis::received;
 use xenon_gtid::GtidSet;
 
 /// The maximum age of the server observation in an agent's status.
@@ -152,7 +153,7 @@ impl<'a, A: Agents> Executor<'a, A> {
                 self.restarter.next(&wait, &blocker.text).await?;
                 continue;
             }
-            let is_reached = |set: &GtidSet| statuses(&answers).all(|status| has_executed(status, set));
+            let is_reached = |set: &GtidSet| statuses(&answers).all(|status| has_reached(status, set));
             match &goal {
                 Some((_, set)) if !is_reached(set) => {}
                 Some((since, _)) if since.elapsed() < CAUGHT_UP_WITHIN => return Ok(()),
@@ -213,7 +214,13 @@ fn unfinished_step(answers: &[Answer], waited: Duration, has_seen_restart: bool)
     (blocker.transient && is_patient).then_some(blocker.text)
 }
 
-/// Whether the node has executed `set`. A node without a server, such as a witness, always passes.
-fn has_executed(status: &NodeStatus, set: &GtidSet) -> bool {
-    !status.mysql.alive || status.mysql.executed.contains_set(set)
+/// Whether the node has executed `set`. A node without a server, such as a witness, always passes. A delayed replica only has
+/// to receive it, because its delay can be longer than any wait.
+fn has_reached(status: &NodeStatus, set: &GtidSet) -> bool {
+    let mysql = &status.mysql;
+    match &mysql.replication {
+        _ if !mysql.alive => true,
+        Some(replication) if replication.delay_s.is_some() => received(status).contains_set(set),
+        _ => mysql.executed.contains_set(set),
+    }
 }

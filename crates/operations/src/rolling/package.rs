@@ -3,7 +3,7 @@
 //! All hosts may ask at the same moment. A host stops its server only under the claim, and only while all other members are
 //! ready. Its maintenance then keeps the others waiting until it has caught up.
 
-use super::blocker::{self, Settling};
+use super::blocker::{self, Settling, Unfit};
 use super::executor::Executor;
 use super::{order, upgrade};
 use crate::agents::{request_change, status_of, statuses};
@@ -221,9 +221,7 @@ pub async fn start_server(agents: &impl Agents, keeps_maintenance: bool) -> Outc
 
     let answers = restarter.poll_cluster().await;
     let primary = leader(&answers).map_or(node, |leader| leader.id.as_str());
-    let mut unfit = blocker::unfit(&answers);
-    unfit.remove(node);
-    let mut executor = Executor::new(agents, SERVER_TIMEOUT, primary, unfit);
+    let mut executor = Executor::new(agents, SERVER_TIMEOUT, primary, Unfit::AllButDoubt);
     executor.restarter = restarter;
     executor.is_upgrade = true;
     if let SystemTables::Failed(error) = executor.wait_for_system_tables(node).await? {
