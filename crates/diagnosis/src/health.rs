@@ -100,10 +100,10 @@ impl Cluster<'_> {
         }
         if self.statuses().all(|status| status.cluster.is_none()) {
             if let Some(import) = self.statuses().find_map(|status| status.import.as_ref()) {
+                let state = if import.is_stopped { "stopped" } else { import.phase.word() };
                 let text = format!(
-                    "this node imports from {} ({}), and the cutover forms its cluster; see xenoncli import status",
-                    import.source,
-                    import.phase.word()
+                    "this node imports from {} ({state}), and the cutover forms its cluster; see xenoncli import status",
+                    import.source
                 );
                 return (State::NoCluster, text);
             }

@@ -7,16 +7,10 @@ use xenon_config::{Agreement, CLUSTER_WIDE_KEYS, ClusterWideKey};
 use xenon_election::Standing;
 
 impl Cluster<'_> {
-    /// Compares the members that can become the primary, now or after the promotion of their site.
+    /// Compares the members that can become the primary.
     pub(crate) fn setting_differences(&self) -> Vec<Finding> {
-        let may_serve = |status: &&NodeStatus| {
-            self.member(status.id.as_str()).is_some_and(|member| {
-                !member.witness
-                    && (member.standby || matches!(member.standing, Standing::Voter | Standing::Joining))
-            })
-        };
         let servers: Vec<&NodeStatus> =
-            self.statuses().filter(may_serve).filter(|it| !self.is_foreign(it)).collect();
+            self.statuses().filter(|it| self.may_serve(it) && !self.is_foreign(it)).collect();
         let mut findings = Vec::from_iter(servers.iter().filter_map(|status| missing_keys(status, &servers)));
         let compared = CLUSTER_WIDE_KEYS.iter().filter(|it| it.agreement == Agreement::Value);
         findings.extend(compared.filter_map(|it| differing_key(it.key, &servers)));
@@ -37,11 +31,18 @@ impl Cluster<'_> {
                         upgrade or restart its agent";
             return archiving.next().is_some().then(|| Code::ArchiveFailing.warning(text));
         }
-        let member = self.member(status.id.as_str())?;
-        let may_lead = member.standing == Standing::Voter && !member.witness;
         let text = "has no backup store, so archiving stops if it becomes the primary; copy the primary's backup \
                     settings there, and restart its agent";
-        (may_lead && archiving.any(NodeStatus::leads)).then(|| Code::ArchiveFailing.warning(text))
+        (self.may_serve(status) && archiving.any(NodeStatus::leads))
+            .then(|| Code::ArchiveFailing.warning(text))
+    }
+
+    /// Returns whether a node can become the primary, now or after the promotion of its site.
+    fn may_serve(&self, status: &NodeStatus) -> bool {
+        self.member(status.id.as_str()).is_some_and(|member| {
+            !member.witness
+                && (member.standby || matches!(member.standing, Standing::Voter | Standing::Joining))
+        })
     }
 }
 

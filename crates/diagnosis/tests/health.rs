@@ -247,6 +247,18 @@ fn warns_of_a_voter_that_would_stop_the_archive() {
     assert_eq!(health(&statuses).state, State::Healthy);
 }
 
+/// After the loss of the active site, no member would be left to report it.
+#[test]
+fn warns_of_a_standby_site_that_would_stop_the_archive() {
+    let mut statuses = two_sites();
+    for status in &mut statuses[..5] {
+        status.archive = Some(Box::default());
+    }
+    assert_eq!(codes(&health(&statuses)), [Code::ArchiveFailing]);
+    statuses[5].archive = Some(Box::default());
+    assert_eq!(health(&statuses).state, State::Healthy);
+}
+
 #[test]
 fn advice_for_containers_does_not_use_systemd() {
     let statuses = cluster(3);

@@ -109,7 +109,7 @@ pub fn server(
             (false, true) => "the CLONE plugin is installed, and the agent loads it when needed".to_owned(),
             (false, false) => "the CLONE plugin is not installed".to_owned(),
         },
-        "install the server's package that holds mysql_clone.so, or a backup tool: a rebuild needs one of them",
+        "install the server's package that holds mysql_clone.so, or a backup tool: without them, a rebuild makes a slower logical copy",
     );
     if let Some(danger) = writable_start(settings).filter(|_| !check_context.agent_starts) {
         found.add(danger.check, Level::Error, danger.what, danger.hint);
