@@ -427,6 +427,26 @@ async fn nightly_a_parallel_load_fills_its_pages() {
     assert!(copied < original * 11 / 10);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn copies_tables_that_the_nodes_rules_would_reject() {
+    let pair = Box::pin(Pair::mysql(221)).await;
+    pair.source
+        .sql(
+            "SET @xenon = 0 /*!80400 , restrict_fk_on_non_standard_key = OFF */; \
+             CREATE TABLE d.parent (id INT PRIMARY KEY, code INT, KEY (code)); \
+             CREATE TABLE d.without_key (code INT, FOREIGN KEY (code) REFERENCES d.parent (code))",
+        )
+        .await;
+    pair.node
+        .sql(
+            "SET @xenon = 0 /*!80013 , GLOBAL sql_require_primary_key = ON */ \
+             /*!80030 , GLOBAL sql_generate_invisible_primary_key = ON */",
+        )
+        .await;
+    pair.import(0, watch::Sender::default()).await.unwrap();
+    pair.assert_equal_at_a_new_snapshot().await;
+}
+
 async fn all_cases(pair: Pair) {
     Box::pin(copies_a_managed_server(&pair)).await;
     Box::pin(is_exact_under_writes_and_a_long_read(&pair, 8)).await;

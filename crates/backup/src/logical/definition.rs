@@ -143,12 +143,19 @@ impl Definition {
 
     /// Returns the parenthesized conditions of the checks that a loaded row must pass.
     pub(super) fn enforced_checks(&self) -> impl Iterator<Item = &[u8]> {
-        let constraints = self.lines().filter(|line| line.starts_with(CONSTRAINT));
-        constraints.filter_map(|line| {
-            let rest = after_identifier(&line[CONSTRAINT.len() - 1..]).strip_prefix(b" CHECK ")?;
+        self.lines().filter_map(|line| {
+            let rest = constraint(line)?.strip_prefix(b" CHECK ")?;
             let condition = parenthesized(rest)?;
             find(&rest[condition.len()..], b"NOT ENFORCED").is_none().then_some(condition)
         })
+    }
+
+    pub(super) fn has_primary_key(&self) -> bool {
+        self.lines().any(|line| line.starts_with(b"  PRIMARY KEY "))
+    }
+
+    pub(super) fn has_foreign_key(&self) -> bool {
+        self.lines().any(|line| foreign_key(line).is_some())
     }
 
     /// Returns the statement for another quoted name.
@@ -161,23 +168,56 @@ impl Definition {
     /// Removes the foreign keys and the names of the checks. The names are unique within a database, and a foreign key
     /// of a second table would restrict the parent's rows.
     pub(super) fn detach_constraints(&mut self) {
+        self.remove_foreign_keys(|_| true);
+        let without_name = |line| match constraint(line) {
+            Some(rest) => [b" ", rest].concat(),
+            None => line.to_vec(),
+        };
+        self.sql = self.lines().map(without_name).collect::<Vec<_>>().join(&b'\n');
+    }
+
+    /// Removes the foreign keys whose parent is in another database, and returns their number. In a copy of the table,
+    /// they would restrict the live parent's rows, and cascade its changes into the copy.
+    pub(super) fn detach_from_other_schemas(&mut self) -> usize {
+        self.remove_foreign_keys(has_qualified_parent)
+    }
+
+    /// `is_removed` gets the text after `FOREIGN KEY`.
+    fn remove_foreign_keys(&mut self, is_removed: impl Fn(&[u8]) -> bool) -> usize {
         let mut lines: Vec<Vec<u8>> = Vec::new();
+        let mut removed = 0;
         for line in self.lines() {
-            let constraint = line
-                .strip_prefix(&CONSTRAINT[..CONSTRAINT.len() - 1])
-                .filter(|_| line.starts_with(CONSTRAINT));
-            match constraint.map(after_identifier) {
-                Some(rest) if rest.starts_with(b" FOREIGN KEY") => {
-                    if let Some(previous) = lines.last_mut().filter(|_| !rest.ends_with(b",")) {
-                        previous.pop_if(|byte| *byte == b',');
-                    }
-                }
-                Some(rest) => lines.push([b" ", rest].concat()),
-                None => lines.push(line.to_vec()),
+            if !foreign_key(line).is_some_and(&is_removed) {
+                lines.push(line.to_vec());
+                continue;
+            }
+            removed += 1;
+            if !line.ends_with(b",")
+                && let Some(previous) = lines.last_mut()
+            {
+                previous.pop_if(|byte| *byte == b',');
             }
         }
         self.sql = lines.join(&b'\n');
+        removed
     }
+}
+
+/// Returns the text after the name, if the line defines a named constraint.
+fn constraint(line: &[u8]) -> Option<&[u8]> {
+    line.starts_with(CONSTRAINT).then(|| after_identifier(&line[CONSTRAINT.len() - 1..]))
+}
+
+/// Returns the text after `FOREIGN KEY`, if the line defines one.
+fn foreign_key(line: &[u8]) -> Option<&[u8]> {
+    constraint(line)?.strip_prefix(b" FOREIGN KEY ")
+}
+
+/// The server names the parent's database only if it is not the table's own.
+fn has_qualified_parent(key: &[u8]) -> bool {
+    let Some(columns) = parenthesized(key) else { return false };
+    let parent = key[columns.len()..].strip_prefix(b" REFERENCES ");
+    parent.is_some_and(|parent| after_identifier(parent).starts_with(b"."))
 }
 
 pub(super) fn find(text: &[u8], part: &[u8]) -> Option<usize> {
@@ -235,6 +275,18 @@ mod tests {
         definition.detach_constraints();
         let renamed = String::from_utf8(definition.renamed("`new`")).unwrap();
         assert_eq!(renamed, "CREATE TABLE `new` (\n  `p` int,\n  CHECK (`p` > 0)\n) ENGINE=InnoDB");
+    }
+
+    #[test]
+    fn a_copy_keeps_only_the_foreign_keys_within_its_database() {
+        let kept = "CREATE TABLE `t` (\n  `p` int,\n  CONSTRAINT `own` FOREIGN KEY (`p`) REFERENCES `q``.``r` (`id`)";
+        let sql = format!(
+            "{kept},\n  CONSTRAINT `a` FOREIGN KEY (`) REFERENCES `) REFERENCES `s`.`q` (`id`),\n  \
+             CONSTRAINT `b` FOREIGN KEY (`p`, `r`) REFERENCES `s```.`q` (`id`, `r`) ON DELETE CASCADE\n) ENGINE=InnoDB"
+        );
+        let mut definition = Definition { sql: sql.into(), columns: Vec::new() };
+        assert_eq!(definition.detach_from_other_schemas(), 2);
+        assert_eq!(String::from_utf8(definition.sql).unwrap(), format!("{kept}\n) ENGINE=InnoDB"));
     }
 
     #[test]

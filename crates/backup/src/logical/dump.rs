@@ -14,6 +14,7 @@ use super::connection::{Connection, Server, strings};
 use super::definition::{Definition, RowSource};
 use super::script::{SESSION, Script};
 use super::table::export_content;
+use super::table_rules;
 use super::triggers::Triggers;
 use crate::CopyError;
 
@@ -29,7 +30,8 @@ const OTHER_OBJECTS: [&str; 3] = [
 pub struct DumpRequest<'a> {
     /// The schema and name of each table. The name `*` selects a whole schema.
     pub tables: &'a [xenon_mysqld::Table],
-    /// Another schema for the tables. Their triggers are omitted, because they could change the original tables.
+    /// Another schema for the tables. Their triggers and their foreign keys to other schemas are omitted, because those
+    /// would tie them to the live tables.
     pub into: Option<&'a str>,
     /// Another name for the only table. Its triggers and foreign keys are omitted.
     pub rename: Option<&'a str>,
@@ -83,7 +85,7 @@ pub async fn dump_tables(
         script.require(&is_absent)?;
     }
     for table in &tables {
-        dumped.rows += Box::pin(dump_table(&mut connection, table, request, &temporary, &mut script)).await?;
+        Box::pin(dump_table(&mut connection, table, request, &temporary, &mut script, &mut dumped)).await?;
     }
     script.write_statement(b"SET SESSION TRANSACTION READ WRITE")?;
     if script.differences.is_empty() {
@@ -163,7 +165,8 @@ async fn dump_table(
     request: DumpRequest<'_>,
     temporary: &str,
     script: &mut Script<'_>,
-) -> Result<u64, CopyError> {
+    dumped: &mut Dumped,
+) -> Result<(), CopyError> {
     connection.what = format!("dumping {}.{}", table.names.0, table.names.1);
     script.trial.what.clone_from(&connection.what);
     connection.run(format!("USE {}", table.schema)).await?;
@@ -177,6 +180,15 @@ async fn dump_table(
     let mut definition = Definition::read(connection, &table.name).await?;
     if request.rename.is_some() {
         definition.detach_constraints();
+    } else if schema != table.names.0 {
+        let keys = definition.detach_from_other_schemas();
+        if keys > 0 {
+            let (schema, name) = &table.names;
+            dumped.omitted.push(format!("{keys} foreign key(s) from {schema}.{name} to other databases"));
+        }
+    }
+    if connection.dialect.has_data_dictionary() {
+        table_rules::lift_in_script(script, &definition)?;
     }
     script.create_table(definition.renamed(temporary)).await?;
     let rows = export_content(connection, table, &definition, temporary, script).await?;
@@ -194,7 +206,8 @@ async fn dump_table(
     if !connection.dialect.has_data_dictionary() {
         triggers.repair_after_rename(name, script)?;
     }
-    Ok(rows)
+    dumped.rows += rows;
+    Ok(())
 }
 
 fn exists(schema: &str, name: &str) -> String {

@@ -12,6 +12,7 @@ use super::connection::{Connection, SESSION, Server};
 use super::frame::{Frame, Kind, malformed};
 use super::inserters::Inserters;
 use super::rows::TableCheck;
+use super::table_rules;
 use super::worker::Worker;
 use super::{WHAT, read_back};
 use crate::{CopyError, Scratch, ScratchOptions};
@@ -122,6 +123,7 @@ impl<'a> Loader<'a> {
         rejected: Option<&'a mut Vec<SqlError>>,
     ) -> Result<Self, SqlError> {
         connection.run(NO_CHECKS).await?;
+        table_rules::lift_all(connection).await?;
         let mut loader = Self {
             inserters: Inserters::new(server),
             rejected,

@@ -27,6 +27,7 @@ mod script;
 mod snapshot;
 pub(crate) mod support;
 mod table;
+mod table_rules;
 mod triggers;
 mod worker;
 

@@ -142,7 +142,7 @@ pub(crate) struct DumpArguments {
     /// A table, or 'DB.*' for all tables of a database. Repeat the option for several.
     #[arg(long, value_name = "DB.TABLE", required = true, value_parser = table)]
     pub(crate) table: Vec<Table>,
-    /// Make the script create the tables in this database, without their triggers.
+    /// Make the script create the tables in this database, without their triggers and their foreign keys to other databases.
     #[arg(long, value_name = "DB")]
     pub(crate) into: Option<String>,
     /// Make the script create the only table under this name, without its triggers and foreign keys.

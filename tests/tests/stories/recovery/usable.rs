@@ -143,7 +143,66 @@ async fn dump_never_writes_into_a_table_that_exists() -> Result<()> {
 
     let dump = shop.xenoncli(0, &["backup", "dump", "--table=app.line", "--as=old line", &point]).await?;
     import(&shop, &dump.stdout, &[])?.success();
-    shop.wait_for_count(0, "app.`old line`", 2).await
+    shop.wait_for_count(0, "app.`old line`", 2).await?;
+    Box::pin(copy_is_independent_of_live_tables(&shop)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_dump_fits_the_live_tables_and_rules_of_mysql() -> Result<()> {
+    let store = Store::directory()?;
+    let shop = Shop::start(options_of(Flavor::MySql, 1)?, &store).await?;
+    Box::pin(copy_is_independent_of_live_tables(&shop)).await?;
+    Box::pin(table_that_predates_the_rules_comes_back(&shop)).await
+}
+
+async fn table_that_predates_the_rules_comes_back(shop: &Shop) -> Result<()> {
+    for statement in [
+        "CREATE TABLE app.parent (id INT PRIMARY KEY, code INT, KEY (code))",
+        "SET restrict_fk_on_non_standard_key = OFF; \
+         CREATE TABLE app.without_key (code INT, FOREIGN KEY (code) REFERENCES app.parent (code))",
+        "CREATE TABLE app.with_key (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES app.parent (id))",
+        "INSERT INTO app.without_key VALUES (NULL)",
+        "CREATE USER owner IDENTIFIED BY 'owner'; GRANT ALL ON app.* TO owner",
+        "SET GLOBAL sql_require_primary_key = ON, GLOBAL sql_generate_invisible_primary_key = ON",
+    ] {
+        shop.run_on(0, statement).await?;
+    }
+    archive::mark(&shop.cluster).await?;
+    let old = shop.xenoncli(0, &["backup", "dump", "--table=app.without_key"]).await?;
+    let ordinary = shop.xenoncli(0, &["backup", "dump", "--table=app.with_key"]).await?;
+    shop.run_on(0, "DROP TABLE app.without_key, app.with_key").await?;
+
+    import(shop, &old.stdout, &[])?.success();
+    shop.wait_for_count(0, "app.without_key", 1).await?;
+    shop.wait_for_count(0, "information_schema.COLUMNS WHERE TABLE_NAME = 'without_key'", 1).await?;
+    // A table that keeps the rules needs no global privilege.
+    import(shop, &ordinary.stdout, &["--user=owner", "--password=owner"])?.success();
+    shop.wait_for_count(0, "app.with_key", 0).await
+}
+
+async fn copy_is_independent_of_live_tables(shop: &Shop) -> Result<()> {
+    for statement in [
+        "INSERT INTO app.orders VALUES (7), (8)",
+        "CREATE DATABASE billing",
+        "CREATE TABLE billing.invoice (id BIGINT UNSIGNED PRIMARY KEY, FOREIGN KEY (id) REFERENCES app.orders (id))",
+        "CREATE TABLE billing.note (invoice BIGINT UNSIGNED, about BIGINT UNSIGNED, \
+         FOREIGN KEY (invoice) REFERENCES billing.invoice (id), FOREIGN KEY (about) REFERENCES app.orders (id) ON DELETE CASCADE)",
+        "INSERT INTO billing.invoice VALUES (7)",
+        "INSERT INTO billing.note VALUES (7, 8)",
+    ] {
+        shop.run_on(0, statement).await?;
+    }
+    archive::mark(&shop.cluster).await?;
+    let dump = shop.xenoncli(0, &["backup", "dump", "--table=billing.*", "--into=recovered"]).await?;
+    let notes = String::from_utf8_lossy(&dump.stderr);
+    ensure!(notes.contains("omits 1 foreign key(s) from billing.note"), "{notes}");
+    import(shop, &dump.stdout, &[])?.success();
+
+    shop.run_on(0, "DROP DATABASE billing").await?;
+    shop.run_on(0, "DELETE FROM app.orders WHERE id IN (7, 8)").await?;
+    shop.wait_for_count(0, "recovered.note", 1).await?;
+    let own_keys = "information_schema.REFERENTIAL_CONSTRAINTS WHERE UNIQUE_CONSTRAINT_SCHEMA = 'recovered'";
+    shop.wait_for_count(0, own_keys, 1).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,6 +24,15 @@ pub(super) async fn run(arguments: LogArguments, access: &Access, output: Output
         if entries.len() == filter.limit {
             advise(&format!("These are the newest {limit} matches. For older ones, use --until or --limit."));
         }
+        if entries.is_empty()
+            && let Some((schema, name)) = &filter.table
+            && name.contains('.')
+        {
+            let table = format!("{}.{}", identifier(schema), identifier(name));
+            advise(&printable(&format!(
+                "The table was read as {table}. If the database's name has a dot, quote it with backticks."
+            )));
+        }
         let zone = TimeZone::system();
         match output {
             Output::Table if entries.is_empty() => output::print("no archived transaction matches"),
