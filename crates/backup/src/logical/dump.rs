@@ -12,7 +12,7 @@ use xenon_mysql::literal::{identifier, quoted};
 use super::catalog::{self, Table};
 use super::connection::{Connection, Server, strings};
 use super::definition::{Definition, RowSource};
-use super::script::{SESSION, Script};
+use super::script::{SESSION, STRICT, Script, StrictMode};
 use super::table::export_content;
 use super::table_rules;
 use super::triggers::Triggers;
@@ -51,6 +51,8 @@ pub struct Dumped {
     pub rows: u64,
     /// Descriptions of what the selected schemas and tables have, and the script lacks.
     pub omitted: Vec<String>,
+    /// The tables that a cluster accepts only while `innodb_strict_mode` is off.
+    pub not_strict: Vec<String>,
 }
 
 /// Dumps tables of a temporary server, on which it also loads and compares each of them. Writes to `out` block.
@@ -72,7 +74,7 @@ pub async fn dump_tables(
     let mut trial = server.connect().await?;
     trial.run(format!("CREATE DATABASE {temporary}; USE {temporary}; {SESSION}")).await?;
     // The checks compare the stored bytes, as the source's session reads them.
-    trial.run("SET innodb_strict_mode = 1, character_set_results = binary").await?;
+    trial.run(format!("{STRICT}, character_set_results = binary")).await?;
 
     let mut script = Script::new(out, trial);
     script.reset_session()?;
@@ -190,7 +192,9 @@ async fn dump_table(
     if connection.dialect.has_data_dictionary() {
         table_rules::lift_in_script(script, &definition)?;
     }
-    script.create_table(definition.renamed(temporary)).await?;
+    if script.create_table(definition.renamed(temporary)).await? == StrictMode::OnlyOff {
+        dumped.not_strict.push(format!("{}.{}", table.names.0, table.names.1));
+    }
     let rows = export_content(connection, table, &definition, temporary, script).await?;
     script.end_trial(temporary).await?;
 

@@ -13,8 +13,17 @@ use crate::CopyError;
 
 pub(super) const SESSION: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00', foreign_key_checks = 0, autocommit = 1, \
      sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION' /*M! , check_constraint_checks = 0 */";
-/// Needs a privilege on MySQL, so a script has it only for a table that cannot be created otherwise.
+/// The trial's session has this setting between tables, so that it finds each table that the strict mode rejects.
+pub(super) const STRICT: &str = "SET innodb_strict_mode = 1";
 const NOT_STRICT: &str = "SET innodb_strict_mode = 0";
+const IS_LOGGED: &str = "@@log_bin AND @@sql_log_bin";
+
+/// The value of `innodb_strict_mode` with which a table can be created.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StrictMode {
+    Any,
+    OnlyOff,
+}
 
 pub(super) struct Script<'a> {
     out: &'a mut dyn Write,
@@ -38,18 +47,22 @@ impl<'a> Script<'a> {
     /// Drops the trial's copy of the current table.
     pub(super) async fn end_trial(&mut self, table: &str) -> Result<(), CopyError> {
         self.has_failed = false;
-        Ok(self.trial.run(format!("DROP TABLE IF EXISTS {table}")).await?)
+        Ok(self.trial.run(format!("DROP TABLE IF EXISTS {table}; {STRICT}")).await?)
     }
 
-    pub(super) async fn create_table(&mut self, sql: Vec<u8>) -> Result<(), CopyError> {
+    pub(super) async fn create_table(&mut self, sql: Vec<u8>) -> Result<StrictMode, CopyError> {
         match self.trial.run(&sql).await {
             Err(SqlError::Server { .. }) => {
-                self.statement(NOT_STRICT.into()).await?;
-                self.statement(sql).await
+                self.trial.run(NOT_STRICT).await?;
+                // The binary log does not carry this setting, so the table would stop the applier of every replica.
+                self.unless(IS_LOGGED, NOT_STRICT)?;
+                self.statement(sql).await?;
+                Ok(StrictMode::OnlyOff)
             }
             created => {
                 created?;
-                self.write_statement(&sql)
+                self.write_statement(&sql)?;
+                Ok(StrictMode::Any)
             }
         }
     }

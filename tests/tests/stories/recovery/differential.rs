@@ -56,6 +56,7 @@ async fn compare_methods(flavor: Flavor, seed: u64) -> Result<()> {
 
     let dump = story.xenoncli(0, &["backup", "dump", "--table=shop.*", "--into=imported"]).await?;
     ensure!(dump.status.success(), "the dump has failed");
+    run(&story, vec!["SET GLOBAL innodb_strict_mode = OFF".to_owned()]).await?;
     super::import(&story, &dump.stdout, &[])?.success();
     fingerprint(&mut story.cluster.admin(0).await?, "imported")
         .await?

@@ -1,7 +1,7 @@
 //! What the status calls restorable can be restored, and the restored data stays as it was.
 
 use super::shop::{Shop, set};
-use super::{import, mariadb_options};
+use super::{import, import_on, mariadb_options};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs;
@@ -153,6 +153,57 @@ async fn nightly_dump_fits_the_live_tables_and_rules_of_mysql() -> Result<()> {
     let shop = Shop::start(options_of(Flavor::MySql, 1)?, &store).await?;
     Box::pin(copy_is_independent_of_live_tables(&shop)).await?;
     Box::pin(table_that_predates_the_rules_comes_back(&shop)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_dump_stops_no_applier_on_mysql() -> Result<()> {
+    Box::pin(dump_stops_no_applier(Flavor::MySql)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_dump_stops_no_applier_on_mariadb() -> Result<()> {
+    Box::pin(dump_stops_no_applier(Flavor::MariaDb)).await
+}
+
+async fn dump_stops_no_applier(flavor: Flavor) -> Result<()> {
+    let store = Store::directory()?;
+    let shop = Shop::start(options_of(flavor, 2)?, &store).await?;
+    let primary = shop.primary().await?;
+    let replica = 1 - primary;
+    let columns = Vec::from_iter((0..12).map(|at| format!("text{at} TEXT"))).join(", ");
+    for name in ["wide", "wider"] {
+        let create = format!("CREATE TABLE app.{name} (id INT PRIMARY KEY, {columns}) ROW_FORMAT = COMPACT");
+        let statements =
+            format!("SET innodb_strict_mode = OFF; {create}; INSERT INTO app.{name} (id) VALUES (1)");
+        shop.run_on(primary, &statements).await?;
+    }
+    // The session's setting has not reached the applier. Its next start takes the global one.
+    shop.run_on(replica, "SET GLOBAL innodb_strict_mode = OFF").await?;
+    shop.wait_for_count(replica, "information_schema.TABLES WHERE TABLE_NAME = 'wider'", 1).await?;
+    shop.run_on(replica, "SET GLOBAL innodb_strict_mode = ON").await?;
+    shop.run_on(replica, "STOP REPLICA SQL_THREAD; START REPLICA SQL_THREAD").await?;
+    archive::mark(&shop.cluster).await?;
+
+    let tables = ["--table=app.wide", "--table=app.wider", "--table=app.orders"];
+    let dump = shop.xenoncli(primary, &[&["backup", "dump", "--into=copy"], &tables[..]].concat()).await?;
+    let notes = String::from_utf8_lossy(&dump.stderr);
+    ensure!(notes.contains("innodb_strict_mode rejects app.wide, app.wider;"), "{notes}");
+    let refusal = import_on(&shop, primary, &dump.stdout, &[])?.failure();
+    ensure!(String::from_utf8_lossy(&refusal.get_output().stderr).contains("1118"), "{refusal}");
+    shop.run_on(primary, "INSERT INTO app.orders VALUES (1)").await?;
+    shop.wait_for_count(replica, "app.orders", 1).await?;
+
+    for node in [replica, primary] {
+        shop.run_on(node, "SET GLOBAL innodb_strict_mode = OFF").await?;
+    }
+    import_on(&shop, primary, &dump.stdout, &[])?.success();
+    shop.wait_for_count(
+        replica,
+        "information_schema.TABLES WHERE TABLE_SCHEMA = 'copy' AND TABLE_NAME = 'orders'",
+        1,
+    )
+    .await?;
+    shop.wait_for_count(replica, "copy.wider", 1).await
 }
 
 async fn table_that_predates_the_rules_comes_back(shop: &Shop) -> Result<()> {

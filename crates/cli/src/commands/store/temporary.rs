@@ -68,6 +68,13 @@ pub(super) async fn dump(arguments: DumpArguments, access: &Access, output: Outp
             for object in &dumped.omitted {
                 note(&format!("  the dump omits {object}"));
             }
+            if !dumped.not_strict.is_empty() {
+                note(&format!(
+                    "xenoncli: warning: innodb_strict_mode rejects {}; if it is on, turn it off on every server of the \
+                     cluster before you import the dump",
+                    dumped.not_strict.join(", ")
+                ));
+            }
             Ok(dumped.rows)
         };
         let Some((mut file, to)) = file.zip(to) else {
