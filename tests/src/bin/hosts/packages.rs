@@ -26,7 +26,7 @@ pub(crate) enum Origin {
 pub(crate) async fn run(server: Server, origin: Origin, seed: u64) -> Result<()> {
     try_join_all(HOSTS.map(|host| provision(server, host))).await?;
     let administrator = match origin {
-        Origin::Setup => set_up().await?,
+        Origin::Setup => set_up(server).await?,
         Origin::Adoption => adoption::adopt(server).await?,
     };
     let cluster =
@@ -80,12 +80,15 @@ async fn provision(server: Server, host: Host) -> Result<()> {
 }
 
 /// Runs the other commands of the install guide's main path.
-async fn set_up() -> Result<xenon_testkit::Account> {
+async fn set_up(server: Server) -> Result<xenon_testkit::Account> {
     let page = "install/install.md";
     let [first, ..] = HOSTS;
     let secret = first.run(&format!("{}; cat cluster.secret", documented(page, "openssl rand")?)).await?;
     let setup =
         format!("echo {} >cluster.secret; {}", secret.trim(), documented(page, "xenoncli setup --members")?);
+    first.run(&unpack_command(server)).await?;
+    first.expect(&setup, 1, "is not completely installed").await?;
+    first.run("dpkg --configure -a").await?;
     for host in HOSTS {
         host.expect(&setup, 0, "xenon.service is enabled and running").await?;
     }
@@ -104,6 +107,13 @@ fn upgrade_command(server: Server) -> &'static str {
             "apt-get install --reinstall -t bookworm-security mariadb-server mariadb-server-core mariadb-backup"
         }
     }
+}
+
+/// Returns the command that unpacks the installed version of the server again, and leaves it unconfigured.
+fn unpack_command(server: Server) -> String {
+    let version = "$(dpkg-query -Wf '${Version}' $name | sed 's/:/%3a/')";
+    let name = if server == Server::Mysql { "mysql-server" } else { "mariadb-server" };
+    format!("name={name}; dpkg --unpack /var/cache/apt/archives/{name}_{version}_*.deb")
 }
 
 async fn term(host: Host) -> Result<u64> {
@@ -178,10 +188,7 @@ async fn kill_a_waiting_upgrade(cluster: &Cluster) -> Result<()> {
 /// The host goes down between the unpacking and the configuration of the package.
 async fn reboot_during_an_upgrade(cluster: &Cluster) -> Result<()> {
     let host = replicas(cluster).await?[0];
-    let version = "$(dpkg-query -Wf '${Version}' $name | sed 's/:/%3a/')";
-    let name = if cluster.server == Server::Mysql { "mysql-server" } else { "mariadb-server" };
-    let unpack = format!("name={name}; dpkg --unpack /var/cache/apt/archives/{name}_{version}_*.deb");
-    host.expect(&unpack, 0, "is not completely installed").await?;
+    host.expect(&unpack_command(cluster.server), 0, "is not completely installed").await?;
     host.control("poweroff", &[]).await?;
     host.control("boot", &[]).await?;
     let end_maintenance = async || host.run("xenoncli maintenance --end").await;

@@ -201,6 +201,7 @@ async fn require_same_cluster(arguments: &SetupArguments, secret: &Secret) -> Ou
 
 async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     let own = members::local(&arguments.members, arguments.address.as_ref())?;
+    require_finished_packages().await?;
     let server = Server::find(arguments.basedir.as_deref(), arguments.defaults_file.as_deref()).await?;
     let owner = Owner::of_server().await?;
     let units = Unit::of_server().await?;
@@ -234,6 +235,14 @@ async fn install(arguments: &SetupArguments, secret: Secret) -> Outcome {
     // An earlier setup may have derived its password from another secret.
     xenon_host::remove_if_exists(Path::new(local_login::LOCAL_LOGIN))?;
     files.write(owner)
+}
+
+async fn require_finished_packages() -> Outcome {
+    // A host without dpkg has no such package.
+    let unfinished = packages::unfinished().await.unwrap_or_default();
+    let Some(package) = unfinished.first() else { return Ok(()) };
+    Err(Failure::new(format!("{} is not completely installed; nothing was changed", package.name))
+        .hint("run dpkg --configure -a, or install the package again"))
 }
 
 /// Fails unless the host has no data to lose, and stopping `units` stops exactly the server that was inspected.
