@@ -75,6 +75,8 @@ pub struct Prelude {
     pub then_settles: bool,
     /// The final actions.
     pub then: Vec<Action>,
+    /// This node's agent gets no message after the formation, while its server runs.
+    pub absent: Option<usize>,
 }
 
 /// A class of automatic actions.
@@ -153,10 +155,11 @@ pub enum Change {
 }
 
 impl Cluster {
-    /// Returns whether heartbeat replies are modelled. Config changes, handovers and timed leases need them. Elsewhere
-    /// a lease may expire at any time, and votes and heartbeats suffice to depose a leader.
+    /// Returns whether heartbeat replies are modelled. Config changes, handovers, timed leases and five voters (V9) need
+    /// them. Elsewhere a lease may expire at any time, and votes and heartbeats suffice to depose a leader.
     pub(crate) fn replies(&self) -> bool {
         !self.changes.is_empty()
+            || self.slots.len() >= 5
             || self.has_sites()
             || self.import == Some(ImportStart::CutOver)
             || self.bounds.handovers > 0
@@ -258,6 +261,12 @@ impl Cluster {
     /// Sets the prelude's final actions.
     pub(crate) fn then(mut self, actions: Vec<Action>) -> Cluster {
         self.prelude.then = actions;
+        self
+    }
+
+    /// Keeps all messages of the prelude from this node.
+    pub(crate) fn without_agent(mut self, at: usize) -> Cluster {
+        self.prelude.absent = Some(at);
         self
     }
 
@@ -452,6 +461,9 @@ impl fmt::Display for Cluster {
         }
         if !self.prelude.actions.is_empty() {
             write!(f, ", after {} steps", self.prelude.actions.len())?;
+        }
+        if let Some(absent) = self.prelude.absent {
+            write!(f, " without the agent of n{}", absent + 1)?;
         }
         if !self.changes.is_empty() {
             write!(f, ", {} config changes", self.changes.len())?;

@@ -5,10 +5,11 @@ use crate::cluster::{Change, Cluster, Elections};
 use crate::model::Action;
 use crate::runs::{
     alone, alone_with_a_tail, crash_behind_a_backlog, cutover, election_behind_a_handover, exchange_begins,
-    exchange_ends, extra_voter_leads, five_after_relay_log_loss, fourth_that_waits_for_one, lost_site,
-    lost_volume_beside_a_stale_leader, moving, pair_across_sites, promoted_site, renamed_relay_log,
-    replaced_volume, reset_primary, restored, revert, rewound_too_far, self_forming, silent_voter_leaves,
-    survivor_without_rows, three_left_of_seven, two_empty_servers, two_lost_volumes,
+    exchange_ends, extra_voter_leads, five_after_relay_log_loss, five_electing, fourth_that_waits_for_one,
+    lost_site, lost_volume_beside_a_stale_leader, marker_behind_a_tail, moving, pair_across_sites,
+    promoted_site, renamed_relay_log, replaced_volume, rescue_behind_a_tail, reset_primary, restored, revert,
+    rewound_too_far, self_forming, silent_voter_leaves, survivor_without_rows, three_left_of_seven,
+    two_empty_servers, two_lost_volumes,
 };
 use crate::search::Run;
 use crate::sites::WEST;
@@ -97,6 +98,9 @@ fn election_mutants() -> Vec<Run> {
         mutant("F2 all own transactions are harmless", AgentRule::ClassifyFromBinlog, plain().once(), "I2"),
         mutant("V5 a primary votes and acknowledges", AgentRule::CloseBeforeReading, plain().slow(), "I2"),
         mutant("V6 an idle member votes", Rule::OnlyVotersVote, with_idle, "I2"),
+        mutant("V9 trusts an unchecked marker", Rule::CheckMarker, marker_behind_a_tail(), "I18"),
+        mutant("V9 offers unchecked logs", Rule::OfferCheckedLogsOnly, rescue_behind_a_tail(), "I18"),
+        mutant("V9 writes its marker at once", Rule::TermStartBeforeMarker, five_electing(), "V9 order"),
         mutant("L3 compares data only", Rule::CompareMarkers, three().terms(3), "I2"),
         mutant("L3 compares markers only", Rule::CompareData, plain(), "I2"),
     ]

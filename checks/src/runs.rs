@@ -208,6 +208,33 @@ pub(crate) fn five_after_relay_log_loss() -> Cluster {
     five.only_links(&links).only_candidates(&[3]).after_delivering(forgot)
 }
 
+/// V9: n2 campaigns among five. The replies of n5 are lost, because by symmetry those of n3 and n4 cover them.
+pub(crate) fn five_electing() -> Cluster {
+    let links = [(1, 0), (1, 2), (1, 3), (1, 4), (0, 1), (2, 1), (3, 1)];
+    Cluster::of_voters(5).writes(1).only_candidates(&[1]).once().only_links(&links)
+}
+
+/// V9: n1 has crashed with a tail that only n5 has received, and n2 leads. n1 is rewound, and is still the source of n5.
+fn tail_on_an_absent_voter() -> Cluster {
+    let crashed = vec![Action::Write(0), Action::Receive(4), Action::Crash(0)];
+    let rewound = vec![Action::Rewind(0), Action::Receive(0), Action::Observe(2)];
+    let five = Cluster::of_voters(5).writes(1).crashes(1).once();
+    five.after_settling(crashed).then(rewound).without_agent(4)
+}
+
+/// V9: n3, n4 and n5 elect the next leader.
+pub(crate) fn marker_behind_a_tail() -> Cluster {
+    let links = [(4, 2), (2, 4), (4, 3), (3, 4), (2, 3), (3, 2)];
+    tail_on_an_absent_voter().terms(3).only_candidates(&[2, 4]).only_links(&links)
+}
+
+/// V9, W2: n5 cannot apply its relay log, and n3 may fetch from it.
+pub(crate) fn rescue_behind_a_tail() -> Cluster {
+    let links = [(2, 3), (3, 2), (2, 4), (4, 2)];
+    let cluster = Cluster { broken_applier: Some(4), ..tail_on_an_absent_voter() };
+    cluster.terms(4).rescues(1).only_candidates(&[2]).only_links(&links)
+}
+
 /// S3: the only replica that had an acknowledged write has lost it with its host.
 fn three_after_relay_log_loss() -> Cluster {
     let written = vec![Action::Write(0), Action::Receive(1), Action::Acknowledge(0), Action::LosePower(1, 1)];
@@ -359,6 +386,7 @@ fn test() -> Vec<Named> {
         ("a host loses power", three().writes(1).power_losses(1).only_candidates(&[1, 2])),
         ("a host loses power and rows", three().writes(1).row_losses(1).only_candidates(&[1, 2])),
         ("a host of five loses power", five_after_relay_log_loss().beats(6)),
+        ("a marker behind a tail", marker_behind_a_tail().terms(4)),
         ("a group is taken over", three().existing_topology(&[1, 2]).once().only_candidates(&[0])),
         ("GTIDs are forgotten", alone().binlog_losses(1)),
         ("a rebuild", three().writes(1).rebuilds(1).once().only_candidates(&[1])),
@@ -459,7 +487,9 @@ fn usual() -> Vec<Named> {
         ("two rebuilds", three().writes(1).rebuilds(2).once().only_candidates(&[1])),
         ("two voters", Cluster::of_voters(2).writes(2).restarts(1).once()),
         ("two voters, and a third", growing.beats(2).only_candidates(&[1])),
-        ("five voters", Cluster::of_voters(5).writes(1).only_candidates(&[1]).once()),
+        ("five voters", five_electing()),
+        ("a marker behind a tail", marker_behind_a_tail().terms(4).writes(2)),
+        ("a rescue behind a tail", rescue_behind_a_tail().terms(5).writes(2)),
         ("a fourth node, one acknowledgement", fourth_that_waits_for_one()),
         ("two voters, rescues", alone_with_a_tail().terms(4).rescues(2).restarts(1).once()),
         ("a majority is gone for good", three().writes(2).may_lose(&[1, 2], 1).returns(1).once()),

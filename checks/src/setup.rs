@@ -55,6 +55,7 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
     }
     state.network = Network::default();
     cluster.advance_move(&mut state);
+    let cluster = &Cluster { links: prelude_links(cluster), ..cluster.clone() };
     for action in &cluster.prelude.actions {
         apply(cluster, &mut state, action.clone());
         settle_as_far(cluster, &mut state, cluster.prelude.after_each);
@@ -65,7 +66,7 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
     for action in &cluster.prelude.then {
         apply(cluster, &mut state, action.clone());
     }
-    if cluster.layout.extra_voter.is_some() {
+    if cluster.layout.extra_voter.is_some() || cluster.prelude.absent.is_some() {
         let in_flight: Vec<Envelope> = state.network.iter().cloned().collect();
         for envelope in in_flight.iter().filter(|it| !links.contains(&(it.from, it.to))) {
             state.network.remove(envelope);
@@ -75,6 +76,13 @@ pub(crate) fn formed(cluster: &Cluster) -> State {
         old.into_iter().for_each(|envelope| state.network.insert(envelope));
     }
     state
+}
+
+/// Returns the links of the prelude. An empty list stands for all links.
+fn prelude_links(cluster: &Cluster) -> Vec<(usize, usize)> {
+    let Some(absent) = cluster.prelude.absent else { return Vec::new() };
+    let present = || (0..cluster.slots.len()).filter(move |at| *at != absent);
+    present().flat_map(|from| present().map(move |to| (from, to))).collect()
 }
 
 /// Runs all automatic actions to completion. Returns the delivered heartbeats.

@@ -56,6 +56,7 @@ pub(crate) fn existing_topology(cluster: &Cluster, set_up: &[usize]) -> State {
         import: None,
         xa_decision: None,
         extra_voter: None,
+        term_start: None,
     };
     let written = Item::Client { server: Mysqld::new(0).uuid, number: 1 };
     let mut history = History::default();

@@ -68,7 +68,7 @@ impl Cluster {
                 .nodes
                 .get(node.rescue_of)
                 .filter(|donor| donor.mysqld.down || is_broken || donor.mysqld.has_backlog);
-            let next = donor.and_then(|donor| node.mysqld.next_from(&donor.mysqld));
+            let next = donor.and_then(|donor| offered(donor, node).next());
             may(next.is_some(), Action::Fetch(at));
             may(donor.is_some() && next.is_none(), Action::Rescued(at));
             may(true, Action::NotRescued(at));
@@ -356,11 +356,11 @@ impl Cluster {
                 self.step(state, at, Event::CaughtUp { ticket, result: Err("too slow".to_owned()) });
             }
             Action::Fetch(at) => {
-                let dead = state.nodes.get(at)?.rescue_of;
-                let (here, dead) = (&state.nodes.get(at)?.mysqld, &state.nodes.get(dead)?.mysqld);
+                let node = state.nodes.get(at)?;
+                let donor = state.nodes.get(node.rescue_of)?;
                 let next = match self.agent_rules.keep(AgentRule::RescueInOrder) {
-                    true => here.next_from(dead)?,
-                    false => dead.log.iter().rev().copied().find(|item| !here.has(*item))?,
+                    true => offered(donor, node).next()?,
+                    false => offered(donor, node).last()?,
                 };
                 state.node(at)?.mysqld.take_over(next);
             }
@@ -567,6 +567,12 @@ impl Cluster {
         self.deliver(state, Envelope { from: (at + 1) % self.slots.len(), to: at, message });
         Some(())
     }
+}
+
+/// W2: returns what `to` lacks of the donor's log, except errant transactions.
+fn offered(donor: &Node, to: &Node) -> impl Iterator<Item = Item> {
+    let is_errant = |item: &Item| donor.core.record().errant.contains_set(&as_set([item]));
+    donor.mysqld.log.iter().copied().filter(move |item| !to.mysqld.has(*item) && !is_errant(item))
 }
 
 /// W4: a donor must have all of the recipient's transactions, and no possible loss.

@@ -25,7 +25,8 @@ pub(crate) fn undecided_replica() -> Cluster {
 /// n2 leads with branches that were ended by hand, and has yet to say so. n3 may replace it at any time.
 pub(crate) fn rival_of_a_decision() -> Cluster {
     let actions = vec![Action::LeaveXa(1), Action::EndXa(1), Action::CampaignNow(1)];
-    let prelude = Prelude { actions, after_each: AutoActions::Nothing, then_settles: true, then: Vec::new() };
+    let prelude =
+        Prelude { actions, after_each: AutoActions::Nothing, then_settles: true, ..Prelude::default() };
     Cluster { prelude, ..Cluster::of_voters(3).once().terms(3).beats(1).only_candidates(&[2]) }
 }
 

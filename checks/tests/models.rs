@@ -102,6 +102,12 @@ fn a_host_of_five_loses_power() {
 }
 
 #[test]
+fn a_marker_arrives_without_the_agent() {
+    holds("a marker behind a tail");
+    are_found(&["V9 trusts an unchecked marker", "V9 offers unchecked logs", "V9 writes its marker at once"]);
+}
+
+#[test]
 fn a_rebuild() {
     holds("a rebuild");
 }

@@ -73,7 +73,7 @@ impl Subject {
 }
 
 /// Rules of the election core that a mutant may break.
-const RULES: [(&str, Rule); 35] = [
+const RULES: [(&str, Rule); 37] = [
     ("freeze-before-standing", Rule::FreezeBeforeCampaign),
     ("votes-of-this-term", Rule::VotesOfThisTerm),
     ("one-vote-a-term", Rule::OneVoteATerm),
@@ -82,6 +82,8 @@ const RULES: [(&str, Rule); 35] = [
     ("compare-positions", Rule::ComparePositions),
     ("compare-markers", Rule::CompareMarkers),
     ("compare-data", Rule::CompareData),
+    ("check-marker", Rule::CheckMarker),
+    ("offer-checked-logs-only", Rule::OfferCheckedLogsOnly),
     ("only-voters-vote", Rule::OnlyVotersVote),
     ("larger-w", Rule::LargerW),
     ("wait-for-strays", Rule::WaitForNonVoters),

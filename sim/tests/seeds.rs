@@ -256,6 +256,8 @@ fn fixed_schedules_catch_rare_mutants() {
             include_str!("../schedules/commit-in-doubt-across-unopened-terms.txt"),
             "I18",
         ),
+        ("check-marker", include_str!("../schedules/marker-behind-a-rewound-tail.txt"), "I18"),
+        ("offer-checked-logs-only", include_str!("../schedules/rescue-behind-a-rewound-tail.txt"), "I18"),
         ("answer-in-later-term", WAITING_COMMITS, "I18"),
         ("keep-own-flush", FLUSHED_SUCCESSORS, "I16"),
         ("kill-hard", CUT_OFF, "I2"),

@@ -15,7 +15,7 @@ use crate::quorum_loss::others_await_a_rebuild;
 use crate::state::State;
 use stateright::Property;
 use std::collections::BTreeSet;
-use xenon_election::State as Shown;
+use xenon_election::{Standing, State as Shown};
 
 pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     let mut properties = vec![
@@ -29,6 +29,10 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Property<Cluster>> {
     // A core detects errant transactions only after a new observation.
     if cluster.slots.len() <= 3 || cluster.replies() {
         properties.push(Property::always("F2", |_, state: &State| ordering::errant_do_not_follow(state)));
+    }
+    if cluster.slots.iter().filter(|slot| **slot == Some(Standing::Voter)).count() >= 5 {
+        properties
+            .push(Property::always("V9 order", |_, state: &State| ordering::markers_follow_configs(state)));
     }
     if cluster.elections == Elections::Timed {
         properties.push(Property::always("I5", |_, state: &State| i5_address::holds(state)));

@@ -1,6 +1,6 @@
-//! Ordering rules (T1, F2, C1, W1) whose violation breaks no invariant within small bounds.
+//! Ordering rules (V9, T1, F2, C1, W1) whose violation breaks no invariant within small bounds.
 
-use crate::mysqld::Item;
+use crate::mysqld::{Item, marker};
 use crate::state::{Node, State};
 use xenon_election::{Directive, Reserves, Term};
 
@@ -49,6 +49,16 @@ pub(crate) fn errant_do_not_follow(state: &State) -> bool {
             return true;
         }
         log.iter().all(|item| !matches!(item, Item::Client { .. }) || leader.mysqld.has(*item))
+    })
+}
+
+/// V9: a leader has written its marker only after a majority has saved the start of its term.
+pub(crate) fn markers_follow_configs(state: &State) -> bool {
+    state.nodes.iter().all(|node| {
+        let (Some(primary), Some(config)) = (node.mysqld.primary, &node.record.config) else { return true };
+        let saved = state.nodes.iter().filter_map(|other| other.record.config.as_ref()?.term_start.as_ref());
+        let has_marker = marker(primary.term).is_some_and(|item| node.mysqld.has(item));
+        !has_marker || saved.filter(|start| start.term >= primary.term).count() >= config.majority()
     })
 }
 

@@ -375,6 +375,7 @@ mod tests {
                 import: None,
                 xa_decision: None,
                 extra_voter: None,
+                term_start: None,
             }),
             ..Record::default()
         };

@@ -254,6 +254,7 @@ mod tests {
             import: None,
             xa_decision: None,
             extra_voter: None,
+            term_start: None,
         };
         Record { config: Some(config), ..Record::default() }
     }

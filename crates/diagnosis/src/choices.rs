@@ -132,5 +132,6 @@ fn config_of(status: &NodeStatus) -> Option<GroupConfig> {
         import: None,
         xa_decision: None,
         extra_voter: None,
+        term_start: None,
     })
 }

@@ -429,7 +429,7 @@ impl Election {
                     // V1.11: only one of two rivals retries early, so that they do not split the vote again.
                     out.arm(Timer::Election, Delay::LeaderContact);
                 }
-                if refusal == Refusal::NotVoter {
+                if refusal == Refusal::NotVoter || self.may_await_term_start(&refusal) {
                     self.send_config(&from, out);
                 }
                 self.consider_rescue(out);

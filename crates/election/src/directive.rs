@@ -23,7 +23,7 @@ impl Election {
             if let Some(reason) = &leader.suspended {
                 return Directive::Suspend { reason: reason.clone() };
             }
-            if leader.resuming || self.awaits_settled_exchange(leader, config) {
+            if leader.resuming || self.delays_promotion() {
                 return Directive::Hold;
             }
             let wait = self.wait(leader, config);
@@ -75,6 +75,12 @@ impl Election {
             };
         }
         follow
+    }
+
+    /// V9, C10: returns whether this node is elected, and begins its promotion only when a majority has its config.
+    pub(crate) fn delays_promotion(&self) -> bool {
+        let (Role::Leader(leader), Some(config)) = (&self.role, self.config()) else { return false };
+        self.awaits_settled_exchange(leader, config) || self.awaits_settled_term_start(leader, config)
     }
 
     /// F2: returns whether this INVALID node should leave acknowledging to the others. It cannot campaign, so it should

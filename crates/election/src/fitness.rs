@@ -1,6 +1,7 @@
 //! Decides whether this node may campaign, and builds its heartbeat report.
 
 use crate::core::Election;
+use crate::effect::Directive;
 use crate::message::Report;
 use crate::record::PossibleLoss;
 use crate::rules::Rule;
@@ -76,13 +77,18 @@ impl Election {
             && self.local.unfit.is_none()
     }
 
+    /// C3: returns whether transactions that may turn out errant keep this node from following (F2).
+    fn is_being_compared(&self) -> bool {
+        self.suspect.is_some() && !matches!(self.directive, Directive::Follow { .. })
+    }
+
     pub(crate) fn report(&self) -> Report {
         let server = self.local.server.as_ref();
         Report {
             position: self.position_hint(),
             unapplied: server.map_or(0, |server| server.unapplied),
             behind_ms: server.map_or(0, |server| server.behind_ms),
-            history_pending: server.is_some_and(|server| server.history_pending),
+            history_pending: server.is_some_and(|server| server.history_pending) || self.is_being_compared(),
             acknowledging: server.is_some_and(|server| server.acknowledging),
             unfit: self.unfit(),
             wish: self.local.wish.clone(),

@@ -194,12 +194,19 @@ impl Election {
         }
         // The leader commits empty transactions with these GTIDs as soon as it is open.
         extra = extra.subtract(&self.local.harmless);
+        let (observation, is_open) = (leader.info.observation, leader.info.open);
         // An earlier save would delay the failover.
-        if leader.info.open && self.record.known_writes != known_writes {
+        if is_open && self.record.known_writes != known_writes {
             self.record.known_writes.clone_from(&known_writes);
             self.dirty = true;
         }
         self.known_writes = known_writes;
+        self.confirm_errant(extra.clone(), observation, is_open, out);
+        self.note_checked_marker(&extra);
+    }
+
+    /// F2: decides which of the transactions that the leader lacked in its observation are errant.
+    fn confirm_errant(&mut self, extra: GtidSet, observation: u64, is_open: bool, out: &mut Out) {
         if extra.is_empty() {
             self.suspect = None;
             return self.set_errant(GtidSet::new(), out);
@@ -208,12 +215,12 @@ impl Election {
         match &mut self.suspect {
             _ if known_already => self.set_errant(extra, out),
             // A leader that is not open yet stopped its receiver before the election, so nothing is in transit.
-            _ if !leader.info.open => {
+            _ if !is_open => {
                 self.suspect = None;
                 self.set_errant(extra, out);
             }
             // Transactions that the leader still lacks two observations later are not in transit.
-            Some(suspect) if leader.info.observation >= suspect.leader_observation + 2 => {
+            Some(suspect) if observation >= suspect.leader_observation + 2 => {
                 let confirmed = suspect.set.intersect(&extra);
                 self.suspect = None;
                 if !confirmed.is_empty() {
@@ -221,38 +228,46 @@ impl Election {
                 }
             }
             // T3: a lower number would mean that the leader's agent restarted and reset its counter.
-            Some(suspect) if leader.info.observation >= suspect.leader_observation => {
+            Some(suspect) if observation >= suspect.leader_observation => {
                 suspect.set = suspect.set.intersect(&extra);
             }
-            _ => self.suspect = Some(Suspect { set: extra, leader_observation: leader.info.observation }),
+            _ => self.suspect = Some(Suspect { set: extra, leader_observation: observation }),
         }
         if self.suspect.as_ref().is_some_and(|suspect| suspect.set.is_empty()) {
             self.suspect = None;
         }
     }
 
-    /// F2, MariaDB: a write on a replica stops its applier. If the leader is lost before it confirms that write as errant,
-    /// this node could neither lead nor vote for another. By I2, no client was promised what that leader lacked.
-    fn declare_own_writes_errant(&mut self, out: &mut Out) {
-        let (Some(known), Some(server)) = (&self.known_writes, &self.local.server) else { return };
-        if self.leader_fresh || !server.cannot_apply || self.role != Role::Follower {
-            return;
+    /// F2, MariaDB: judges the writes on a replica that hears no leader, and returns whether any were newly errant. By I2, no
+    /// client was promised what the last leader lacked.
+    pub(crate) fn declare_own_writes_errant(&mut self, out: &mut Out) -> bool {
+        let (Some(known), Some(server)) = (&self.known_writes, &self.local.server) else { return false };
+        if self.leader_fresh || known.server_uuid != server.server_uuid {
+            return false;
         }
-        if known.server_uuid != server.server_uuid {
-            return;
+        // Such a write stops the applier, and the node could then neither lead nor vote for another.
+        let is_stuck = server.cannot_apply && self.role == Role::Follower;
+        // A later marker passes the write instead. If this node led, its replicas would resume behind it.
+        let marker = self.config().and_then(|config| server.received.last_number(&config.cluster));
+        let is_passed = marker > Some(known.term);
+        if !is_stuck && !is_passed {
+            return false;
         }
         let own = server
             .received
             .only_uuid(&server.server_uuid)
             .subtract(&known.gtids)
             .subtract(&self.local.harmless);
-        // Writes of a later term are this node's as a primary.
-        if mariadb::last_term(&own).is_some_and(|written_in| written_in <= known.term) {
-            self.set_errant(self.record.errant.union(&own), out);
+        // In the terms between, this node may have been the primary.
+        let is_of_replica = |written_in: Term| written_in <= known.term || written_in > self.record.term;
+        if !mariadb::last_term(&own).is_some_and(is_of_replica) || self.record.errant.contains_set(&own) {
+            return false;
         }
+        self.set_errant(self.record.errant.union(&own), out);
+        true
     }
 
-    fn set_errant(&mut self, errant: GtidSet, out: &mut Out) {
+    pub(crate) fn set_errant(&mut self, errant: GtidSet, out: &mut Out) {
         if self.record.errant == errant {
             return;
         }

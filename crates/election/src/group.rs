@@ -3,6 +3,7 @@
 use crate::ids::{NodeId, Term};
 use crate::import::ImportStage;
 use crate::sites::Sites;
+use crate::term_start::TermStart;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -165,6 +166,9 @@ pub struct GroupConfig {
     /// C10: the one of four voters that does not acknowledge, while one voter takes the place of another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra_voter: Option<NodeId>,
+    /// V9: what the last leader began its term with, once the cluster has had five voters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub term_start: Option<Box<TermStart>>,
 }
 
 /// Why two configs may not follow each other (rule C1).
@@ -191,6 +195,7 @@ impl GroupConfig {
             import: None,
             xa_decision: None,
             extra_voter: None,
+            term_start: None,
         }
     }
 

@@ -444,8 +444,10 @@ impl Election {
             report(id).is_some_and(|report| report.acknowledging && report.receives_from == Some(target))
         };
         let mut others = config.data_voters().filter(|id| **id != self.id && **id != handover.target);
-        handover.below.iter().filter(acknowledges).count()
-            >= self.wait(leader, config).acknowledgements as usize
+        // V9: the target waits for a round of heartbeats anyway, and its writes must follow its marker.
+        !config.records_term_starts()
+            && handover.below.iter().filter(acknowledges).count()
+                >= self.wait(leader, config).acknowledgements as usize
             && others.all(|id| report(id).is_some_and(|report| report.targets.contains(&target)))
             && self.position_hint().is_some_and(|position| position.marker == self.record.term)
     }

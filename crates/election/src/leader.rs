@@ -220,14 +220,20 @@ impl Election {
     }
 
     pub(crate) fn on_heartbeat_timer(&mut self, out: &mut Out) {
-        if let (Role::Leader(_), Some(config)) = (&self.role, &mut self.record.config)
+        if let (Role::Leader(_), Some(config)) = (&self.role, self.config())
             && config.id.term != self.record.term
         {
-            // C2: a new leader stamps its term on the config.
-            config.id.term = self.record.term;
-            self.dirty = true;
+            self.save_config(config.clone());
         }
         self.begin_round(Delay::Heartbeat, out);
+    }
+
+    /// C2: stamps this leader's term on a config, and makes it the current one.
+    pub(crate) fn save_config(&mut self, mut config: GroupConfig) {
+        config.id.term = self.record.term;
+        self.record_term_start(&mut config);
+        self.record.config = Some(config);
+        self.dirty = true;
     }
 
     fn begin_round(&mut self, next: Delay, out: &mut Out) {

@@ -107,13 +107,15 @@ impl Election {
             }
         }
         self.remember_received(server);
-        if server.has_shrunk && !self.has_the_only_data() {
+        // C6: the election has accepted this data, but the agent reports its losses until the promotion begins.
+        let is_accepted = self.has_the_only_data() || self.delays_promotion();
+        if server.has_shrunk && !is_accepted {
             let reason = "executed transactions are gone from its GTID set, as after a reset of the binary log or a \
                           return to an older snapshot";
             self.possible_loss(reason, PossibleLoss::of_executed, out);
         } else if let Some(why) = &server.lost_rows
             && self.rules.keep(Rule::NoticeLostRows)
-            && !self.has_the_only_data()
+            && !is_accepted
             && !self.is_witness()
         {
             // Also before the first term. A doubt that appeared only with that term would undo an operator's choice (I8).

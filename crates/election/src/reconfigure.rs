@@ -245,8 +245,7 @@ impl Election {
         out.note(Note::Config { what: format!("{what} (config {})", next.id) });
         // T4: the pause has ended for all, so the next one applies to this node too.
         self.resumed_here &= next.paused;
-        self.record.config = Some(next);
-        self.dirty = true;
+        self.save_config(next);
         self.send_heartbeats(out);
         // A config of one voter settles with the leader's own record.
         self.advance_config(out);

@@ -52,6 +52,14 @@ pub struct Record {
     /// F2, MariaDB: what the last open leader that this node followed had of this server's own writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_writes: Option<KnownWrites>,
+    /// V9: the last marker up to which the server's transactions were compared with a leader's.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub checked_marker: Term,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde asks for")]
+fn is_zero(term: &Term) -> bool {
+    *term == 0
 }
 
 /// F2, MariaDB: the transactions of one server that a leader had. Its other writes up to that term were acknowledged to

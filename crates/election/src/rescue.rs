@@ -12,7 +12,6 @@ use crate::candidate::{Candidate, Stage};
 use crate::core::{Election, Out, Role};
 use crate::effect::{Delay, Effect, Note};
 use crate::event::Timer;
-use crate::group::GroupConfig;
 use crate::ids::{NodeId, Ticket};
 use crate::message::Refusal;
 use crate::position::Position;
@@ -93,7 +92,11 @@ impl Election {
             return;
         }
         // T1: a candidate with a running receiver first freezes and requests votes again.
-        if unfrozen.is_some() || rescue.ticket.is_some() || *is_dead && !is_rescue_safe(config) {
+        if unfrozen.is_some() || rescue.ticket.is_some() {
+            return;
+        }
+        // A later leader may lack what only the dead server and this node would have, so the cluster waits for that server.
+        if *is_dead && config.can_elect_without_two() {
             return;
         }
         if granted.len() + doubtful.len() + 1 < config.majority() {
@@ -166,10 +169,4 @@ impl Election {
             }
         }
     }
-}
-
-/// Returns whether every majority includes the candidate or the dead node, so that no later leader can lack the rescued
-/// transactions. With five or more voters that is false, and the cluster waits for the dead server.
-fn is_rescue_safe(config: &GroupConfig) -> bool {
-    config.voters().count() < config.majority() + 2
 }

@@ -30,6 +30,12 @@ pub enum Rule {
     CompareData,
     /// V6: only voters are heard and counted in an election.
     OnlyVotersVote,
+    /// V9: a node compares what precedes an unchecked marker with the start of the last term.
+    CheckMarker,
+    /// V9: a leader begins its promotion only when a majority knows the start of its term.
+    TermStartBeforeMarker,
+    /// V9: a voter offers its logs for a rescue only when it has the config of its marker's term.
+    OfferCheckedLogsOnly,
     /// L4: W is the larger of old and new while the config changes.
     LargerW,
     /// L4: W is not lowered until former voters have stopped acknowledging.

@@ -227,9 +227,19 @@ impl Election {
             // F2: a leader may be known by now, and commits may have drained into the binlog before the freeze.
             self.compare_with_leader(out);
         }
+        let found_errant = match &result {
+            Ok(received) if is_current => {
+                self.check_marker(received, out) || self.declare_own_writes_errant(out)
+            }
+            _ => false,
+        };
         if let Role::Candidate(candidate) = &self.role
             && candidate.stage == (Stage::Freezing { ticket })
         {
+            if found_errant && let Some(why) = self.unfit_ignoring_priority() {
+                self.role = Role::Follower;
+                return out.note(Note::MayNotCampaign { why });
+            }
             let position = result.map(|received| self.position_at(&received, &cluster));
             return self.campaign_at(position, None, out);
         }
@@ -263,11 +273,13 @@ impl Election {
 
     fn decide_vote(&mut self, from: &NodeId, theirs: &Position, mine: &Position, out: &mut Out) {
         if !self.is_recent_enough(theirs, mine) {
-            let can_campaign = self.unfit_ignoring_priority().is_none();
+            // V9: this node may be ahead only by errant transactions, which the candidate must neither wait for nor fetch.
+            let is_checked = !self.has_missed_term_start(mine.marker);
+            let can_campaign = is_checked && self.unfit_ignoring_priority().is_none();
             // V4: a position of a server that does not answer was read from its files. A rescue reads the files again.
-            let dead = self.local.server.is_none() && !self.local.stuck;
-            let refusal =
-                Refusal::Behind { mine: mine.clone(), can_campaign, dead, offers_logs: self.offers_logs() };
+            let dead = is_checked && self.local.server.is_none() && !self.local.stuck;
+            let offers_logs = is_checked && self.offers_logs();
+            let refusal = Refusal::Behind { mine: mine.clone(), can_campaign, dead, offers_logs };
             return self.deny(from, refusal, out);
         }
         if self.record.vote.as_ref() != Some(from) {

@@ -116,6 +116,7 @@ fn core() -> Election {
         import: None,
         xa_decision: None,
         extra_voter: None,
+        term_start: None,
     };
     let (core, _) = Election::start(Start {
         recorded: None,

@@ -96,6 +96,7 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     super::volumes::add(&mut schedule);
     if !schedule.listed {
         super::correlated::add(&mut schedule);
+        super::absent_agent::add(&mut schedule);
     }
     schedule
 }

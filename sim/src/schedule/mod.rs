@@ -1,5 +1,6 @@
 //! Fault schedules, which can be generated from a seed, stored as text and shrunk.
 
+mod absent_agent;
 mod correlated;
 mod disaster;
 pub(crate) mod generate;

@@ -1,6 +1,7 @@
 //! End-to-end tests ("stories") on clusters of real servers, one file per subject. They share one executable to save
 //! link time.
 
+mod absent_agent;
 mod admin_commands;
 mod admin_connections;
 mod adoption;

@@ -19,6 +19,7 @@ fn voters(count: usize) -> GroupConfig {
         import: None,
         xa_decision: None,
         extra_voter: None,
+        term_start: None,
     }
 }
 

@@ -51,7 +51,7 @@ fn v6_a_majority_of_voters_wins_each_counted_once() {
     assert_eq!(node.core.state(), State::Leader);
     // The leader's config carries its term (C2), and is saved before anyone hears of it (S1).
     node.did("save term 2 vote n1 config 2.1");
-    node.did("mysqld: lead term 2 W=2");
+    node.reply("n2", 1, "").reply("n3", 1, "").did("mysqld: lead term 2 W=2");
 }
 
 #[test]

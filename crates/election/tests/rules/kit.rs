@@ -74,6 +74,7 @@ pub(crate) fn config(term: Term, version: u64, members: &str) -> GroupConfig {
         import: None,
         xa_decision: None,
         extra_voter: None,
+        term_start: None,
     }
 }
 

@@ -27,6 +27,7 @@ mod script;
 mod show;
 mod sites;
 mod suspended;
+mod term_start;
 mod votes;
 mod xa_decision;
 mod yielding;
