@@ -254,6 +254,10 @@ impl Election {
     /// V2: saves the next term and this node's vote, stops the receiver, reads the position, then requests votes.
     /// `nominated` means that a departing leader or a less recent candidate requested the campaign.
     pub(crate) fn campaign(&mut self, why: String, nominated: bool, out: &mut Out) {
+        // V9: the freeze repeats this check, but by then the next term has delayed the other candidates.
+        if let Some(received) = self.received().cloned() {
+            self.check_marker(&received, out);
+        }
         let unfit = if nominated { self.unfit_ignoring_priority() } else { self.unfit() };
         if let Some(why) = unfit {
             return out.note(Note::MayNotCampaign { why });
@@ -416,7 +420,9 @@ impl Election {
             }
             Some(refusal) => {
                 out.note(Note::VoteRefused { from: from.clone(), term, why: refusal.to_string() });
-                rescue.refused(&from, &refusal, position);
+                let is_first = !rescue.has_refused(&from);
+                let position = position.clone();
+                rescue.refused(&from, &refusal, &position);
                 if let Refusal::Behind { mine: theirs, can_campaign: true, .. } = &refusal
                     && position.recency(theirs) == Recency::Behind
                 {
@@ -429,8 +435,13 @@ impl Election {
                     // V1.11: only one of two rivals retries early, so that they do not split the vote again.
                     out.arm(Timer::Election, Delay::LeaderContact);
                 }
-                if refusal == Refusal::NotVoter || self.may_await_term_start(&refusal) {
+                if refusal == Refusal::NotVoter {
                     self.send_config(&from, out);
+                }
+                if is_first && self.may_await_term_start(&refusal) {
+                    // V9: with the config, the voter may find that it is ahead only by errant transactions.
+                    self.send_config(&from, out);
+                    self.ask_votes(&[from], position, false, out);
                 }
                 self.consider_rescue(out);
             }

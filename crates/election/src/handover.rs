@@ -337,8 +337,10 @@ impl Election {
             return BTreeSet::new();
         }
         let mut others = self.other_acknowledgers(leader, config, target);
-        // Those that stay must be connected.
-        others.sort_by_key(|id| leader.peers.get(*id).is_none_or(|peer| peer.report.receives_from.is_none()));
+        // Those that stay must be connected and keep up. An overloaded server still reports that it acknowledges.
+        let delays_commits =
+            |report: &Report| report.receives_from.is_none() || leader.checkpoints.is_behind(report);
+        others.sort_by_key(|id| leader.peers.get(*id).is_none_or(|peer| delays_commits(&peer.report)));
         others.into_iter().skip(self.replicas_to_keep(leader, config)).cloned().collect()
     }
 

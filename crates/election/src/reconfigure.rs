@@ -261,7 +261,7 @@ impl Election {
             return;
         }
         self.settle_alone();
-        if self.demote_unreachable_voter(out) || self.choose_extra_voter(out) {
+        if self.demote_unreachable_voter(out) || self.choose_extra_voter(out) || self.end_pause_for_all(out) {
             return;
         }
         let Role::Leader(leader) = &self.role else { return };
@@ -444,10 +444,6 @@ impl Election {
                 next.members.insert(id.clone(), Member { priority: wish.priority, ..member.clone() });
                 return Some(Change::new(next, format!("{id} has priority {} now", wish.priority)));
             }
-        }
-        if config.paused && self.resumed_here {
-            next.paused = false;
-            return Some(Change::new(next, "pause ended by an operator".to_owned()));
         }
         let Some(leaving) = leader.to_leave.iter().find(|id| config.is_voter(id)) else {
             return self.next_site_change(leader, config).or_else(|| self.renamed(leader, next));

@@ -50,6 +50,10 @@ pub(crate) struct RescueBackoff {
 }
 
 impl Rescue {
+    pub(crate) fn has_refused(&self, id: &NodeId) -> bool {
+        self.refused.contains(id)
+    }
+
     pub(crate) fn refused(&mut self, from: &NodeId, refusal: &Refusal, position: &Position) {
         self.refused.insert(from.clone());
         if let Refusal::Behind { mine: theirs, dead, offers_logs, .. } = refusal

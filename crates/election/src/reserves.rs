@@ -32,7 +32,7 @@ pub(crate) struct Checkpoints {
 
 impl Checkpoints {
     /// Returns whether a commit would wait for this voter to connect, or to receive a backlog first.
-    fn is_behind(&self, report: &Report) -> bool {
+    pub(crate) fn is_behind(&self, report: &Report) -> bool {
         let (Some(older), Some(position)) = (&self.older, &report.position) else { return false };
         report.receives_from.is_none() || !position.data.contains_set(older)
     }

@@ -3,7 +3,7 @@
 use crate::core::{Election, Out, Role};
 use crate::effect::Delay;
 use crate::event::Timer;
-use crate::group::{ConfigId, Rejoin};
+use crate::group::{ConfigId, GroupConfig, Rejoin};
 use crate::ids::NodeId;
 
 impl Election {
@@ -38,6 +38,17 @@ impl Election {
                 "an operator has ended the pause on {candidate}, which is behind this node, so this node may campaign"
             ));
         }
+    }
+
+    /// T4: ends the pause in the config if an operator has ended it on this leader, and returns whether it did. This does not
+    /// wait for the opening, because the marker may need a replica whose rebuild the pause prevents.
+    pub(crate) fn end_pause_for_all(&mut self, out: &mut Out) -> bool {
+        let Some(config) = self.config().filter(|config| config.paused && self.resumed_here) else {
+            return false;
+        };
+        let next = GroupConfig { paused: false, ..config.clone() };
+        self.change_config(next, "pause ended by an operator", out);
+        true
     }
 
     fn set_paused(&mut self, paused: bool, out: &mut Out) {

@@ -81,10 +81,10 @@ async fn a_mariadb_replica_does_not_lead_with_a_local_write_before_the_marker() 
     story.wait_for_count(absent, "app.t", 1).await?;
     let absence = story.strike(Fault::Kill(absent, FaultTarget::Agent)).await?;
     story.run_on(absent, "INSERT INTO app.t VALUES (100)").await?;
-    let term = story.cluster.status(first).await?.term;
+    let term = story.cluster.status(first).await?.view_id;
     let crash = story.strike(Fault::Kill(first, FaultTarget::Mysqld)).await?;
     story.heal(crash).await?;
-    story.wait_for_status(first, "is in the next term", |status| status.term > term).await?;
+    story.wait_for_status(first, "is in the next term", |status| status.view_id > term).await?;
     let second = story.cluster.wait_for_leader(HEALS).await?.value;
     story.insert_ids(second, 1..2).await?;
     story.wait_for_count(absent, "app.t", 3).await?;

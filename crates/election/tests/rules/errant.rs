@@ -194,8 +194,9 @@ fn f2_node_that_did_not_vote_observes_before_following() {
 }
 
 /// MariaDB: returns the errant transactions of a replica that restarts with a stopped applier and hears no leader. Its
-/// server wrote up to `first_number(1) + 5` as the primary of term 1, and has now written up to `last_own`.
-fn errant_after_restart(is_leader_open: bool, last_own: u64) -> GtidSet {
+/// server wrote up to `first_number(1) + 5` as the primary of term 1, and has now written up to `last_own`. Its agent
+/// has reached `term`.
+fn errant_after_restart(is_leader_open: bool, term: Term, last_own: u64) -> GtidSet {
     let own_up_to = |number: u64| mariadb::set_of(&format!("0-1-{number}")).unwrap();
     let with_own = |own: GtidSet, cannot_apply| {
         let mut local = view("n1", "");
@@ -217,7 +218,8 @@ fn errant_after_restart(is_leader_open: bool, last_own: u64) -> GtidSet {
     node.step(Event::Observed(Box::new(local)));
 
     let local = with_own(own_up_to(last_own), true);
-    let mut restarted = Node::start_in("n1", node.core.record().clone(), local.clone(), "a");
+    let saved = Record { term, ..node.core.record().clone() };
+    let mut restarted = Node::start_in("n1", saved, local.clone(), "a");
     restarted.step(Event::Observed(Box::new(local)));
     restarted.core.record().errant.clone()
 }
@@ -225,13 +227,15 @@ fn errant_after_restart(is_leader_open: bool, last_own: u64) -> GtidSet {
 #[test]
 fn f2_a_write_as_a_replica_is_errant_after_a_restart_without_a_leader() {
     let as_replica = mariadb::first_number(2) + 7;
-    let errant = errant_after_restart(true, as_replica);
+    let errant = errant_after_restart(true, 2, as_replica);
     let ranges: Vec<_> = errant.intervals().map(|it| (it.first, it.last)).collect();
     assert_eq!(ranges, [(mariadb::first_number(1) + 6, as_replica)]);
-    assert!(errant_after_restart(false, as_replica).is_empty(), "nothing is saved during a failover");
+    assert!(errant_after_restart(false, 2, as_replica).is_empty(), "nothing is saved during a failover");
 }
 
 #[test]
 fn f2_writes_as_a_later_primary_are_not_errant_after_a_restart() {
-    assert!(errant_after_restart(true, mariadb::first_number(3) + 7).is_empty());
+    let in_term_3 = mariadb::first_number(3) + 7;
+    assert!(errant_after_restart(true, 3, in_term_3).is_empty());
+    assert!(!errant_after_restart(true, 2, in_term_3).is_empty(), "a primary saves its term first");
 }

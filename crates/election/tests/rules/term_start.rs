@@ -30,7 +30,10 @@ fn returned(config: GroupConfig, received: &str) -> Node {
 
 fn campaign(node: &mut Node, received: &str) {
     let term = node.core.record().term;
-    node.hear("n4", Message::TimeoutNow { term, after: None }).frozen(received);
+    node.hear("n4", Message::TimeoutNow { term, after: None });
+    if node.core.state() == State::Candidate {
+        node.frozen(received);
+    }
 }
 
 fn term_start(node: &Node) -> Option<&TermStart> {
@@ -79,11 +82,18 @@ fn v9_begins_with_the_fifth_voter_and_outlasts_it() {
 #[test]
 fn v9_a_candidate_with_a_discarded_tail_is_invalid() {
     let received = "n2:1-6,n3:1-4,n9:1,M:1-2";
-    let mut node = returned(second_term(), received);
-    campaign(&mut node, received);
-    assert_eq!(node.core.record().errant, gtids("n2:6"), "another system's transactions may be acknowledged");
-    assert_eq!(node.core.state(), State::Invalid);
-    node.did_not("→ n2 Vote");
+    // The last observation shows the tail, or only the freeze does.
+    for (observed, term) in [(received, 2), ("n2:1-5,M:1", 3)] {
+        let mut node = returned(second_term(), observed);
+        campaign(&mut node, received);
+        assert_eq!(
+            node.core.record().errant,
+            gtids("n2:6"),
+            "another system's transactions may be acknowledged"
+        );
+        assert_eq!((node.core.state(), node.core.record().term), (State::Invalid, term));
+        node.did_not("→ n2 Vote");
+    }
 }
 
 #[test]
@@ -143,9 +153,11 @@ fn v9_nobody_defers_to_a_voter_that_has_missed_the_config() {
 
     let mut candidate = returned(second_term(), "n2:1-5,M:1-2");
     campaign(&mut candidate, "n2:1-5,M:1-2");
-    candidate.hear("n5", reply);
+    candidate.hear("n5", reply.clone());
     let offer = Effect::Send { to: id("n5"), message: Message::Offer { config: second_term() } };
-    assert!(candidate.after_the_save().contains(&offer));
+    assert!(candidate.effects.contains(&offer));
+    assert!(matches!(candidate.effects.last(), Some(Effect::Send { message: Message::Vote { .. }, .. })));
+    candidate.hear("n5", reply).did_not("→ n5");
 }
 
 #[test]
