@@ -15,9 +15,13 @@ async fn begin_on_first_release(options: Options) -> Result<(Story, usize)> {
     Ok((Story::of(cluster).await?, leader))
 }
 
-/// Waits until both replicas follow and the client is served. Returns the primary.
+fn replicas(story: &Story) -> usize {
+    story.cluster.nodes().len() - 1
+}
+
+/// Waits until all replicas follow and the client is served. Returns the primary.
 async fn settle(story: &Story) -> Result<usize> {
-    let primary = story.cluster.wait_all_following(2, HEALS).await?.value;
+    let primary = story.cluster.wait_all_following(replicas(story), HEALS).await?.value;
     story.wait_for_writes().await?;
     story.cluster.wait_for_successor(HEALS).await?;
     Ok(primary)
@@ -28,7 +32,7 @@ async fn switch_to(story: &Story, target: usize) -> Result<()> {
     if primary != target {
         story.hand_over(primary, target).await?;
     }
-    let leads = async || story.cluster.followed_by(2).await.filter(|leader| *leader == target);
+    let leads = async || story.cluster.followed_by(replicas(story)).await.filter(|leader| *leader == target);
     story.cluster.wait_until(HEALS, "the target of the switchover leads", leads).await.map(drop)
 }
 
@@ -53,23 +57,29 @@ async fn wait_healthy(story: &Story, bins: &Executables) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaces_agents_of_the_previous_release_one_by_one() -> Result<()> {
-    replace_one_by_one(earlier_release("previous")?).await
+    replace_one_by_one(earlier_release("previous")?, 3).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_replaces_agents_of_the_second_release_one_by_one() -> Result<()> {
-    replace_one_by_one(earlier_release("second")?).await
+    replace_one_by_one(earlier_release("second")?, 3).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_replaces_agents_of_the_third_release_one_by_one() -> Result<()> {
-    replace_one_by_one(earlier_release("third")?).await
+    replace_one_by_one(earlier_release("third")?, 3).await
 }
 
-async fn replace_one_by_one(old: Executables) -> Result<()> {
+/// V9: older agents drop the start of a term from the config.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_replaces_five_agents_of_the_previous_release_one_by_one() -> Result<()> {
+    replace_one_by_one(earlier_release("previous")?, 5).await
+}
+
+async fn replace_one_by_one(old: Executables, nodes: usize) -> Result<()> {
     let new = Executables::find()?;
-    let (story, last) = Story::begin_with(Options { bins: old.clone(), ..options(3)? }, COMES_UP).await?;
-    let (first, second) = ((last + 1) % 3, (last + 2) % 3);
+    let (story, last) = Story::begin_with(Options { bins: old.clone(), ..options(nodes)? }, COMES_UP).await?;
+    let (first, second) = ((last + 1) % nodes, (last + 2) % nodes);
     let replace = async |node: usize| {
         settle(&story).await?;
         story.cluster.stop_agent(node, HEALS)?;
@@ -78,7 +88,7 @@ async fn replace_one_by_one(old: Executables) -> Result<()> {
         wait_healthy(&story, &old).await
     };
 
-    // Switchovers from an old agent to a new one and back. In both failovers, one agent of each version is left.
+    // Switchovers from an old agent to a new one and back. In both failovers, agents of each version are left.
     replace(first).await?;
     switch_to(&story, first).await?;
     switch_to(&story, second).await?;
@@ -88,10 +98,13 @@ async fn replace_one_by_one(old: Executables) -> Result<()> {
     switch_to(&story, second).await?;
     fail_over(&story).await?;
 
+    for offset in 3..nodes {
+        replace((last + offset) % nodes).await?;
+    }
     // The last old agent leads when it is stopped.
     switch_to(&story, last).await?;
     replace(last).await?;
-    story.end(2, Vec::new()).await.map(drop)
+    story.end(nodes - 1, Vec::new()).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
