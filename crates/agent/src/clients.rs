@@ -166,6 +166,7 @@ impl ClientPorts {
             primary: routes.primary.map(target),
             replicas: routes.replicas.into_iter().map(target).collect(),
             draining: routes.draining,
+            is_removed: routes.is_removed,
             node_index: routes.node_index,
             lease: self.routes.borrow().lease,
         };

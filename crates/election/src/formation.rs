@@ -61,7 +61,7 @@ impl Election {
 
     /// Resets a removed node, so that it can join another cluster. Its term and vote no longer count anywhere.
     pub(crate) fn leave_if_removed(&mut self) {
-        if self.config().is_some_and(|config| !config.members.contains_key(&self.id)) {
+        if self.is_removed() {
             self.leave(Record::default());
         }
     }

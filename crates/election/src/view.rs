@@ -36,6 +36,11 @@ impl Election {
         self.config().is_some_and(|config| config.members.contains_key(id))
     }
 
+    /// Returns whether this node's config no longer lists it.
+    pub fn is_removed(&self) -> bool {
+        self.config().is_some_and(|config| !config.members.contains_key(&self.id))
+    }
+
     /// The state that tables show.
     pub fn state(&self) -> State {
         let removed = self.config().is_some_and(|config| config.standing(&self.id).is_none());

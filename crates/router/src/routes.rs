@@ -40,6 +40,8 @@ pub struct Routes {
     pub replicas: Vec<Target>,
     /// A planned switchover is under way: sessions of the write port finish their transaction, then wait.
     pub draining: bool,
+    /// This node was removed from its cluster. Sessions do not wait for a server, because they may hold locks meanwhile.
+    pub is_removed: bool,
     /// This node's position in the member list. It selects the node's range of connection ids.
     pub node_index: usize,
     /// The write port's lease. Sessions need no notification when a valid lease is extended.

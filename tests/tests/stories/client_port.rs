@@ -3,6 +3,7 @@
 pub(crate) mod continuity;
 mod cooperation;
 mod hosts;
+mod removed;
 mod unlogged;
 
 use anyhow::{Context, Result, bail, ensure};

@@ -68,7 +68,7 @@ async fn survives_rollout_stop_and_kill(flavor: Flavor) -> Result<()> {
     cluster.end()
 }
 
-async fn probe(cluster: &LocalCluster, index: usize, path: &str, status: u16) -> Result<()> {
+pub(crate) async fn probe(cluster: &LocalCluster, index: usize, path: &str, status: u16) -> Result<()> {
     let node = cluster.node(index)?;
     let answers =
         async || http::ask(&node, None, "GET", path, "", HEALS).await.ok().filter(|it| it.status == status);

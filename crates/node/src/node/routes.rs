@@ -26,6 +26,8 @@ pub struct ClientRoutes {
     pub primary: Option<ClientServer>,
     /// A planned switchover is about to close the primary, so new transactions must wait.
     pub draining: bool,
+    /// This node was removed from its cluster, and will learn of no further primary.
+    pub is_removed: bool,
     /// The replicas within the lag limit, or only the local one if it qualifies.
     pub replicas: Vec<ClientServer>,
     /// This node's position in the member list, which keeps its connection ids apart from those of other nodes.
@@ -83,6 +85,7 @@ impl Node {
             leader: self.core.leader().cloned(),
             pacing: self.flow.pacing(&context!(self)),
             draining: self.drain.holds_until().is_some(),
+            is_removed: self.core.is_removed(),
             members: members.clone().cloned().collect(),
             node_index: members.take_while(|id| *id != self.core.id()).count(),
         }

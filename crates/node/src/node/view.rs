@@ -204,6 +204,7 @@ impl Node {
         self.server_check()?;
         match self.core.state() {
             _ if self.core.config().is_none() => Err("this node belongs to no cluster"),
+            _ if self.core.is_removed() => Err("this node was removed from its cluster"),
             State::Leader => Ok(()),
             State::Stopped => Err("this node takes no part in the cluster (STOPPED)"),
             _ if self.is_rebuilding() => Err("this node is being rebuilt"),

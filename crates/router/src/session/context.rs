@@ -172,6 +172,9 @@ impl Context {
     }
 
     pub(super) async fn pause(&mut self, retry: &mut Retry) {
+        if self.routes.borrow().is_removed {
+            retry.until = Instant::now();
+        }
         let mut until = retry.until;
         // Only a change of the routes or a pass ends the wait in a drain.
         if !self.is_draining() {

@@ -35,8 +35,9 @@ impl Context {
 
     /// Waits for a new lease for this server. Returns false if the server is replaced, or the time is up.
     pub(super) async fn regains_lease(&self, target: &Target) -> bool {
-        let is_decided =
-            |routes: &Routes| routes.lease.covers(target) || self.port.has_replaced(routes, target);
+        let is_decided = |routes: &Routes| {
+            routes.lease.covers(target) || routes.is_removed || self.port.has_replaced(routes, target)
+        };
         let decided = timeout(self.shared.options.wait, self.until_routes(is_decided)).await;
         decided.is_ok() && self.has_lease(target)
     }
