@@ -22,12 +22,28 @@ pub(super) struct PendingReset {
     since: Instant,
     /// The transactions that other members may need from the log.
     logged: GtidSet,
+    /// The log has been searched for the transactions that the leader lacks.
+    is_scanned: bool,
 }
 
 impl Server {
     /// Notes when a reset became due. Each term starts a new wait.
     pub(super) fn track_binlog_reset(&mut self, cx: &ServerContext) {
         self.pending_reset = self.due_reset(cx);
+    }
+
+    /// Returns whether a scan must begin now, however recent the last one was. Each reset gets one such scan.
+    pub(super) fn begin_scan_before_reset(&mut self, cx: &ServerContext) -> bool {
+        let is_due = self.pending_reset.as_ref().is_some_and(|pending| self.needs_scan(cx, pending));
+        if let Some(pending) = &mut self.pending_reset {
+            pending.is_scanned |= is_due;
+        }
+        is_due
+    }
+
+    /// F2.10: after the reset, nothing could show that another server's FLUSH in this log is harmless.
+    fn needs_scan(&self, cx: &ServerContext, pending: &PendingReset) -> bool {
+        !pending.is_scanned && self.has_unclassified_transactions(cx)
     }
 
     pub(crate) fn awaits_binlog_reset(&self) -> bool {
@@ -46,7 +62,7 @@ impl Server {
             return Some(pending.clone());
         }
         let logged = mariadb::without_terms(&server.executed).subtract(&self.harmless());
-        Some(PendingReset { term, since: cx.now, logged })
+        Some(PendingReset { term, since: cx.now, logged, is_scanned: false })
     }
 
     pub(super) fn binlog_reset(&self, cx: &ServerContext) -> BinlogReset {
@@ -74,6 +90,10 @@ impl Server {
             // There is no leader to replicate from. This node may be elected next, and then the others need its log.
             return !self.local.role_is_primary() && waited < FOLLOWER_WAIT;
         };
+        if waited < FOLLOWER_WAIT && (self.needs_scan(cx, pending) || self.harmless.is_scanning_everything())
+        {
+            return true;
+        }
         // A stopped receiver restarts only when the relay logs are applied, and the primary may need its acknowledgements.
         replication.receiver != ReceiverState::Stopped
             && waited < FOLLOWER_WAIT

@@ -13,6 +13,8 @@ use xenon_plan::{DesiredRole, Step};
 /// The bounds of the exponential back-off after a failed step.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(100);
 pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+/// I16: a replica that becomes able to acknowledge during the pause must not wait long for the next marker.
+const MARKER_RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 /// A voter that has been silent for this long may be lost.
 const VOTER_SILENCE: Duration = Duration::from_secs(30);
 /// The leader steps down after this many failed steps of a promotion.
@@ -209,7 +211,9 @@ impl Server {
             // A refused restart counts as an attempt, or the node would never treat the applier as broken.
             self.local.threads_retry_at = Some(cx.now + THREAD_RETRY_INTERVAL);
         }
-        let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failed_steps.min(10)).min(RETRY_DELAY_MAX);
+        let is_marker = matches!(step, Step::WriteMarker { .. });
+        let longest = if is_marker { MARKER_RETRY_DELAY_MAX } else { RETRY_DELAY_MAX };
+        let pause = RETRY_DELAY_MIN.saturating_mul(1 << self.local.failed_steps.min(10)).min(longest);
         self.local.retry_at = Some(cx.now + pause);
         out.log_warning(format!("{step} failed: {why}; trying again in {} ms", pause.as_millis()));
         if !self.local.awaits_promotion() {
@@ -220,7 +224,7 @@ impl Server {
         if self.must_keep_promoting(cx, step) {
             return None;
         }
-        let may_retry = if matches!(step, Step::WriteMarker { .. }) {
+        let may_retry = if is_marker {
             self.local.marker.wait_again()
         } else {
             self.local.failed_steps < PROMOTION_ATTEMPTS_MAX
