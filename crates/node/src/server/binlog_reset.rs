@@ -106,19 +106,34 @@ impl Server {
     pub(super) fn refused_tail(&self, cx: &ServerContext) -> Option<GtidSet> {
         let server =
             self.local.server().filter(|server| server.has_ordered_gtids && server.unapplied().is_empty())?;
-        let (_, leader) = cx.core.followed()?;
-        let leader_uuid = leader.server_uuid?;
-        let others = mariadb::last_of_domains(&server.executed.without_uuid(&leader_uuid));
-        let last_foreign = others.into_iter().max_by_key(|last| last.number)?;
-        let last_at_leader =
-            leader.received.last_number(&mariadb::uuid_of(last_foreign.domain, last_foreign.server_id))?;
-        let mut later = GtidSet::new();
-        later.insert_range(leader_uuid, None, last_foreign.number + 1, NUMBER_MAX);
-        let tail = later.intersect(&server.executed);
-        let term = mariadb::term_of(last_foreign.number);
-        let collides = last_at_leader > last_foreign.number && mariadb::term_of(last_at_leader) == term;
-        (collides && mariadb::last_term(&tail)? == term).then_some(tail)
+        colliding_tail(cx, &server.executed)
     }
+
+    /// Returns what [`Self::refused_tail`] will be when a pending reset has removed this server's own transactions.
+    pub(super) fn refused_tail_after_reset(&self, cx: &ServerContext) -> Option<GtidSet> {
+        let server = self.local.server().filter(|server| server.has_ordered_gtids)?;
+        let removed = self.harmless_here(cx).intersect(&server.executed);
+        if removed.is_empty() {
+            return None;
+        }
+        colliding_tail(cx, &server.executed.subtract(&removed))
+    }
+}
+
+/// Returns the leader's transactions at the end of `executed` whose numbers the primary of that term used, too.
+fn colliding_tail(cx: &ServerContext, executed: &GtidSet) -> Option<GtidSet> {
+    let (_, leader) = cx.core.followed()?;
+    let leader_uuid = leader.server_uuid?;
+    let others = mariadb::last_of_domains(&executed.without_uuid(&leader_uuid));
+    let last_foreign = others.into_iter().max_by_key(|last| last.number)?;
+    let last_at_leader =
+        leader.received.last_number(&mariadb::uuid_of(last_foreign.domain, last_foreign.server_id))?;
+    let mut later = GtidSet::new();
+    later.insert_range(leader_uuid, None, last_foreign.number + 1, NUMBER_MAX);
+    let tail = later.intersect(executed);
+    let term = mariadb::term_of(last_foreign.number);
+    let collides = last_at_leader > last_foreign.number && mariadb::term_of(last_at_leader) == term;
+    (collides && mariadb::last_term(&tail)? == term).then_some(tail)
 }
 
 /// Returns the intervals of `harmless` that contain a server's last transaction in `tail`. A transaction also stands for

@@ -382,9 +382,10 @@ impl Server {
         lets_its_source_lead(self.local.server()?)
     }
 
-    /// Returns whether the binary log has transactions that the leader lacks, and that no scan has classified.
+    /// Returns whether the binary log has transactions that the leader lacks or removes, and that no scan has classified.
     pub(super) fn has_unclassified_transactions(&self, cx: &ServerContext) -> bool {
-        let unclassified = self.harmless.unclassified(&cx.core.unexplained());
+        let tail = self.refused_tail_after_reset(cx).unwrap_or_default();
+        let unclassified = self.harmless.unclassified(&cx.core.unexplained().union(&tail));
         self.local.server().is_some_and(|server| server.executed.intersects(&unclassified))
     }
 
@@ -398,7 +399,7 @@ impl Server {
         if self.begin_scan_before_reset(cx) {
             self.harmless.retry_at = None;
         }
-        if let Some(tail) = self.refused_tail(cx) {
+        if let Some(tail) = self.refused_tail(cx).or_else(|| self.refused_tail_after_reset(cx)) {
             self.harmless.queue_refused_tail(tail);
         }
         let wanted = self.harmless.transactions_to_scan(cx, &self.local);
