@@ -316,7 +316,6 @@ async fn load_previous_state(dir: &Path, events: &Events) -> (xenon_node::SavedS
         logs: notes::read(dir, StateFile::Logs),
         tasks: notes::read(dir, StateFile::PrimaryTasks),
         differing_tables: notes::read(dir, StateFile::DifferingTables),
-        unlogged_writes: notes::read(dir, StateFile::UnloggedWrites),
         throttle: notes::read(dir, StateFile::Throttle),
         planned: planned.or_else(damaged).map(|saved| saved.map_err(xenon_plan::HostError::from)),
         maintenance: notes::read(dir, StateFile::Maintenance),

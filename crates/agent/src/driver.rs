@@ -300,6 +300,7 @@ impl Driver {
         }
         let core = self.node.core();
         self.io.context.commit_outcomes.set_history(core.final_history());
+        self.io.context.commit_outcomes.set_replicated_until(self.node.replicated_until());
         if let Some(clients) = &self.clients {
             // Sessions need the stamp as soon as the routes name the primary.
             if let Some(stamp) = core.commit_stamp() {

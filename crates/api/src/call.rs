@@ -142,16 +142,9 @@ pub enum Request {
     },
     /// Between agents: list the sessions at the client port that cannot move.
     PinnedSessions,
-    /// Between agents: a session at a client port has written with `sql_log_bin=0`.
-    UnloggedWrite {
-        /// The server's host, as replicas reach it, and its port. The agents of other servers refuse the request.
-        server: (String, u16),
-        /// The session's user name.
-        user: String,
-    },
     /// A comparison of all tables has found every replica equal to the primary.
     ReplicasEqual {
-        /// How long ago the comparison began, milliseconds.
+        /// How long ago the comparison began, milliseconds. Agents of 0.4.0 require it.
         began_ms_ago: u64,
     },
     /// A message about the sessions of client ports.
@@ -413,7 +406,6 @@ impl Request {
             Request::ReleaseClients { .. } => "release clients",
             Request::PinnedSessions => "pinned sessions",
             Request::Session { .. } => "session",
-            Request::UnloggedWrite { .. } => "unlogged write",
             Request::ReplicasEqual { .. } => "replicas equal",
             Request::Switchover { dry_run: true, .. } => "switchover --dry-run",
             Request::Switchover { dry_run: false, .. } => "switchover",
@@ -576,7 +568,6 @@ impl Request {
                 | Request::ReleaseClaim { .. }
                 | Request::PinnedSessions
                 | Request::Session { .. }
-                | Request::UnloggedWrite { .. }
                 | Request::ReplicasEqual { .. }
                 | Request::CheckGlobals { .. }
                 | Request::UpgradeFacts

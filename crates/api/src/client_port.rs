@@ -118,4 +118,6 @@ pub enum SessionQuestion {
     Hazards(String, u16),
     /// Asks what has become of the port's transactions on the last primary before this term.
     Transactions(Term),
+    /// D6: asks the leader of this term for the age of the newest position that a majority has.
+    ReplicationAge(Term),
 }

@@ -130,6 +130,11 @@ pub enum Response {
         /// The commit's outcome.
         outcome: crate::CommitOutcome,
     },
+    /// To [`Request::Session`], for the replication of a term.
+    ReplicationAge {
+        /// A majority has every commit that ended this many milliseconds ago, or earlier.
+        age_ms: u64,
+    },
     /// To [`Request::Session`], for a server.
     Hazards {
         /// The server's objects that matter.

@@ -227,8 +227,6 @@ pub struct LocalView {
     pub source_port: u16,
     /// The membership settings in this node's config file.
     pub wish: Option<Box<Wish>>,
-    /// V8: this server has data that its replicas may lack, so no priority makes it hand over.
-    pub has_unlogged_writes: bool,
     /// mysqld runs but hangs.
     pub stuck: bool,
     /// How often mysqld died or hung lately; such a node is not preferred.

@@ -475,7 +475,7 @@ impl Election {
             || config.import.is_some_and(ImportStage::is_closed)
             || leader.suspended.is_some()
             || self.may_change_config().is_err();
-        if busy || self.local.has_unlogged_writes || self.observations < leader.prefer_after_observation {
+        if busy || self.observations < leader.prefer_after_observation {
             return;
         }
         let mine = config.priority(&self.id);

@@ -39,7 +39,6 @@ mod sites;
 mod start;
 mod store;
 mod switchover;
-mod unlogged_writes;
 
 pub(crate) use context::{Context, ServerContext};
 pub(crate) use core_request::{CoreRequest, ReplyTo};

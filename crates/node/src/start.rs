@@ -70,8 +70,6 @@ pub struct SavedState {
     pub until: Option<Vec<u8>>,
     /// [`StateFile::BackupHold`](crate::StateFile::BackupHold).
     pub backup_hold: Option<Vec<u8>>,
-    /// [`StateFile::UnloggedWrites`](crate::StateFile::UnloggedWrites).
-    pub unlogged_writes: Option<Vec<u8>>,
     /// [`StateFile::DifferingTables`](crate::StateFile::DifferingTables).
     pub differing_tables: Option<Vec<u8>>,
     /// A rewind that is under way.

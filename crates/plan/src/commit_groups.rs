@@ -58,8 +58,8 @@ impl CommitGroupWatch {
 pub(crate) fn released_warning(count: u64) -> Warning {
     Code::UnacknowledgedCommits.warning(format!(
         "{count} commit(s) ended on this server without a replica's acknowledgement, probably after KILL or KILL QUERY \
-         of a waiting session. Clients may have seen them succeed, and they are lost if the primary fails before a \
-         replica receives them. Check the applications' query timeouts, and end sessions with KILL SOFT"
+         of a waiting session. Direct clients may have seen them succeed, and they are lost if the primary fails before \
+         a replica receives them. Connect applications to the client port, and end sessions with KILL SOFT"
     ))
 }
 

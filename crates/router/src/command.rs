@@ -57,6 +57,13 @@ impl Command {
         Command::new(Head { len: payload.len(), number: 0, first }, packet)
     }
 
+    /// Replaces the command by another one that fits one packet.
+    pub(crate) fn rewrite(&mut self, code: u8, argument: &[u8]) {
+        if 1 + argument.len() < PAYLOAD_MAX {
+            *self = Command::of_payload(&[&[code], argument].concat());
+        }
+    }
+
     /// Returns whether the command opens a cursor, or fetches from one.
     pub(crate) fn uses_cursor(&self) -> bool {
         const CURSOR_TYPES: u8 = 0b111;

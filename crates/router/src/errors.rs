@@ -94,6 +94,13 @@ pub(crate) fn read_port() -> Vec<u8> {
     error(1792, *b"25006", "the read port runs READ ONLY transactions only; use the write port")
 }
 
+/// Uses the code of a statement that a server option prevents.
+pub(crate) fn unlogged() -> Vec<u8> {
+    let text = "sql_log_bin=0 is refused, because the replicas would not get these changes and a failover would lose them; \
+                use mysqldump --set-gtid-purged=OFF, or myloader --enable-binlog";
+    error(1290, *b"HY000", text)
+}
+
 pub(crate) fn unknown_thread(id: u32) -> Vec<u8> {
     error(1094, *b"HY000", &format!("Unknown thread id: {id}"))
 }

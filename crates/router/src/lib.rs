@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `listener`, `sessions`, `routes` | accept clients, list their sessions, choose servers |
 //! | `lease` | use a primary only while no later one can be open |
+//! | `acknowledgements` | prove that a replica has the commits that MariaDB reports |
 //! | `drain`, `locks`, `readers` | keep a client host's connections together: in a drain, with their locks, on one replica |
 //! | `pacing` | make heavy writers wait while the replicas are behind |
 //! | `peers`, `threads` | ask and tell other agents about sessions |
@@ -20,6 +21,7 @@
 //! | `server` | run the port's own queries in a client's session |
 //! | `link`, `command`, `reply`, `errors` | frame and parse packets |
 
+mod acknowledgements;
 mod closings;
 mod command;
 mod continuity;

@@ -1,5 +1,6 @@
 //! Accepts clients, and holds the state that their sessions share.
 
+use crate::acknowledgements::Acknowledgements;
 use crate::closings::{ByReason, Closings};
 use crate::continuity::{Continuity, PortContinuity};
 use crate::drain::Pass;
@@ -112,6 +113,7 @@ pub(crate) struct Shared {
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) closings: Closings,
     pub(crate) continuity: PortContinuity,
+    pub(crate) acknowledgements: Acknowledgements,
     pub(crate) locks: Locks,
     pub(crate) readers: Readers,
     pub(crate) writers: Writers,
@@ -145,6 +147,7 @@ impl Router {
             sessions: Arc::new(Sessions::new()),
             closings: Closings::default(),
             continuity: PortContinuity::new(),
+            acknowledgements: Acknowledgements::default(),
             locks: Locks::default(),
             readers: Readers::default(),
             writers: Writers::new(),

@@ -3,6 +3,7 @@
 use crate::routes::Target;
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::time::Duration;
 use xenon_api::{CommitOutcome, CommitQuestion, LockReport, ReplayHazards, ThreadReport};
 
 /// An answer from another agent, or `None` if none has given one before its deadline.
@@ -22,8 +23,11 @@ pub trait Peers: Send + Sync {
     /// Gives the report to the primary's agent.
     fn report_threads(&self, report: ThreadReport) -> PeerAnswer<'_, ()>;
 
-    /// Tells a server's own agent that a session of this user writes with `sql_log_bin=0`.
-    fn report_unlogged_write(&self, server: &Target, user: String) -> PeerAnswer<'_, ()>;
+    /// Returns the user name and password with which this node logs in to the other members' servers.
+    fn replication_account(&self) -> (String, String);
+
+    /// D6: asks the agent of this primary for the age of the newest position that a majority has.
+    fn replication_age(&self, primary: &Target) -> PeerAnswer<'_, Duration>;
 
     /// L9: asks the agent of this primary whether a commit of an earlier term has happened.
     fn commit_outcome(&self, primary: &Target, commit: CommitQuestion) -> PeerAnswer<'_, CommitOutcome>;

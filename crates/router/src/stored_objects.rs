@@ -48,6 +48,8 @@ pub(crate) struct StoredObjects {
     scan: watch::Sender<Scan>,
     /// An object calls `GET_LOCK()`.
     takes_locks: AtomicBool,
+    /// A view calls a routine that may change rows.
+    has_writing_view: AtomicBool,
 }
 
 impl StoredObjects {
@@ -58,6 +60,10 @@ impl StoredObjects {
 
     pub(crate) fn takes_locks(&self) -> bool {
         self.takes_locks.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn have_writing_view(&self) -> bool {
+        self.has_writing_view.load(Ordering::Relaxed)
     }
 
     /// Waits a bounded time for a running scan.
@@ -87,6 +93,7 @@ impl StoredObjects {
                 .inspect(|objects| {
                     let takes_locks = objects.iter().any(|object| object.definition.contains("get_lock"));
                     self.takes_locks.store(takes_locks, Ordering::Relaxed);
+                    self.has_writing_view.store(has_writing_view(objects), Ordering::Relaxed);
                 })
                 .map(|objects| combined_use(&objects, known.unwrap_or_default()))
                 .ok();
@@ -178,6 +185,15 @@ fn combined_use(objects: &[Object], known: u16) -> u16 {
     // If a statement calls a routine, its session already expects locks and variables.
     listed_in(objects, "routines")
         .fold(used, |used, routine| used | use_of(routine) & !(HIDDEN_LOCKS | HIDDEN_VARIABLES))
+}
+
+fn has_writing_view(objects: &[Object]) -> bool {
+    let may_write = |object: &Object| {
+        ["insert", "update", "delete", "replace"].iter().any(|verb| object.definition.contains(verb))
+    };
+    with_called_routines(objects, "views")
+        .into_iter()
+        .any(|object| object.source == "routines" && may_write(object))
 }
 
 /// Returns the objects of one source, and the routines that they may call.

@@ -112,7 +112,6 @@ impl World {
                 logs: note(StateFile::Logs),
                 tasks: note(StateFile::PrimaryTasks),
                 differing_tables: note(StateFile::DifferingTables),
-                unlogged_writes: note(StateFile::UnloggedWrites),
                 throttle: note(StateFile::Throttle),
                 planned: note(StateFile::ScheduledSwitchover)
                     .filter(|_| self.setup.mutant != Some(crate::mutants::Mutant::ForgetSchedule))
@@ -135,7 +134,6 @@ impl World {
         {
             self.history.violate("T1", format!("a restart of its agent has lost this: {scheduled}"));
         }
-        node.watch_commits();
         node.set_import(self.import_status());
         let agent = Agent {
             number,

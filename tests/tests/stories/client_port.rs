@@ -3,8 +3,8 @@
 pub(crate) mod continuity;
 mod cooperation;
 mod hosts;
+mod kills;
 mod removed;
-mod unlogged;
 
 use anyhow::{Context, Result, bail, ensure};
 use mysql_async::prelude::Queryable;

@@ -1,4 +1,5 @@
-//! L9: tells client ports whether their commits of earlier terms are in this leader's binary log.
+//! Tells client ports whether their commits of earlier terms are in this leader's binary log (L9), and which commits of
+//! its own term a majority has (D6).
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -27,6 +28,7 @@ struct Search {
 #[derive(Default)]
 struct Known {
     history: Option<FinalHistory>,
+    replicated_until: Option<(Term, Instant)>,
     /// The recent ends of the binary log, oldest first.
     ends: VecDeque<BinlogPosition>,
 }
@@ -45,6 +47,14 @@ impl CommitOutcomes {
 
     pub(crate) fn set_history(&self, history: Option<FinalHistory>) {
         self.known().history = history;
+    }
+
+    pub(crate) fn set_replicated_until(&self, until: Option<(Term, Instant)>) {
+        self.known().replicated_until = until;
+    }
+
+    pub(crate) fn replication_age(&self, term: Term) -> Option<Duration> {
+        self.known().replicated_until.filter(|(led, _)| *led == term).map(|(_, until)| until.elapsed())
     }
 
     /// Notes the end of the log. Every node does so, because it may be the next leader.

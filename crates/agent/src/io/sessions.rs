@@ -120,9 +120,21 @@ impl Peers for Members {
         })
     }
 
-    fn report_unlogged_write(&self, server: &Target, user: String) -> PeerAnswer<'_, ()> {
-        let request = Request::UnloggedWrite { server: (server.host.clone(), server.port), user };
-        Box::pin(async move { self.first_answer(request).await.map(drop) })
+    fn replication_account(&self) -> (String, String) {
+        (self.context.replication_user.clone(), self.context.replication_password().reveal().to_owned())
+    }
+
+    fn replication_age(&self, primary: &Target) -> PeerAnswer<'_, Duration> {
+        let request = Request::Session { question: SessionQuestion::ReplicationAge(primary.term) };
+        Box::pin(async move {
+            let leader = self.leader.borrow().clone()?;
+            match self.context.ask(&leader, request, ANSWER_TIMEOUT).await {
+                Ok(Reply::Ok(Response::ReplicationAge { age_ms })) => Some(Duration::from_millis(age_ms)),
+                // A leader of 0.4.0 cannot tell, and commits must not fail while the agents are replaced.
+                Err(error) if error.is_unsupported() => Some(Duration::ZERO),
+                _ => None,
+            }
+        })
     }
 
     fn commit_outcome(&self, primary: &Target, commit: CommitQuestion) -> PeerAnswer<'_, CommitOutcome> {
@@ -203,6 +215,9 @@ pub(crate) async fn answer(
             Some(Response::Commit { outcome })
         }
         SessionQuestion::Commit { .. } => Some(Response::Commit { outcome: CommitOutcome::Pending }),
+        SessionQuestion::ReplicationAge(term) => context.commit_outcomes.replication_age(term).map(|age| {
+            Response::ReplicationAge { age_ms: u64::try_from(age.as_millis() + 1).unwrap_or(u64::MAX) }
+        }),
         SessionQuestion::Transactions(term) => router
             .and_then(|router| router.transactions_before(term))
             .map(|counts| Response::Transactions { counts }),

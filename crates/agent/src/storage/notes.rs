@@ -169,7 +169,6 @@ pub(crate) fn path_of(dir: &Path, file: StateFile) -> PathBuf {
         StateFile::Until => "applier.until",
         StateFile::BackupHold => "newest-backup.json",
         StateFile::DifferingTables => "differing-tables.json",
-        StateFile::UnloggedWrites => "unlogged-writes.json",
     })
 }
 
@@ -200,7 +199,6 @@ pub(crate) fn failure_message(file: StateFile) -> &'static str {
         StateFile::Fencing => "the list of former leaders could not be saved",
         StateFile::BackupHold => "the position of the newest backup could not be saved",
         StateFile::DifferingTables => "the list of tables that differ could not be saved",
-        StateFile::UnloggedWrites => "the finding about unlogged writes could not be saved",
         StateFile::Until => "the applier's UNTIL condition could not be saved",
         StateFile::Throttle => "the group commit settings could not be saved",
         StateFile::Members => "the list of members could not be saved",

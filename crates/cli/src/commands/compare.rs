@@ -70,7 +70,7 @@ pub(crate) async fn run(selection: Selection, access: &Access, output: Output) -
     if selection.database.is_none() && replicas.iter().all(Replica::has_no_known_difference) {
         // A replica ends its own finding about tables, but the primary compares nothing itself.
         let statuses = answers.iter().filter_map(Answer::status);
-        for status in statuses.filter(|status| status.warns_of(&[Code::UnloggedWrites, Code::TablesDiffer])) {
+        for status in statuses.filter(|status| status.warns_of(&[Code::TablesDiffer])) {
             let began_ms_ago = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
             let ended = session
                 .ask(status.id.as_str(), Request::ReplicasEqual { began_ms_ago }, ANSWER_TIMEOUT)

@@ -47,19 +47,6 @@ fn v8_leadership_goes_to_the_preferred_node_once_it_has_caught_up() {
 }
 
 #[test]
-fn v8_a_leader_with_unlogged_writes_ignores_priorities() {
-    let mut node = settled();
-    wishing(&mut node, "n3", 1, 5, false);
-    let observed = || Event::Observed(Box::new(LocalView { has_unlogged_writes: true, ..view("n1", M2) }));
-    node.reply("n2", 1, M2).step(observed());
-    wishing(&mut node, "n3", 1, 5, false);
-    node.step(observed());
-    assert!(!node.core.is_handing_over(), "{:#?}", node.seen());
-    node.observe(M2);
-    assert!(node.core.is_handing_over(), "{:#?}", node.seen());
-}
-
-#[test]
 fn v8_a_preferred_node_that_lags_is_waited_for() {
     let mut node = settled();
     wishing(&mut node, "n3", 1, 5, false);

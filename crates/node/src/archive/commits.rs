@@ -6,16 +6,16 @@ use std::time::Instant;
 use xenon_plan::archive::{Committed, logged_form};
 use xenon_plan::is_promoted;
 
-/// Tracks the newest committed position of an open primary.
+/// Tracks the newest committed position of an open primary. Each position has the start of its observation.
 #[derive(Default)]
 pub(super) struct CommitWatch {
     /// The unconfirmed sample. A newer one does not replace it, because replicas under load always lag behind the newest.
-    pending: Option<Committed>,
-    committed: Option<Committed>,
+    pending: Option<(Committed, Instant)>,
+    committed: Option<(Committed, Instant)>,
 }
 
 impl CommitWatch {
-    pub(super) fn committed(&self) -> Option<&Committed> {
+    pub(super) fn committed(&self) -> Option<&(Committed, Instant)> {
         self.committed.as_ref()
     }
 
@@ -25,10 +25,11 @@ impl CommitWatch {
             *self = Self::default();
             return None;
         };
-        self.pending.take_if(|it| it.term != current.term || !current.executed.contains_set(&it.executed));
-        let confirmed = self.pending.take_if(|it| cx.core.has_committed(&it.executed));
-        self.pending.get_or_insert(current);
-        Some(self.committed.insert(confirmed?))
+        self.pending
+            .take_if(|(it, _)| it.term != current.term || !current.executed.contains_set(&it.executed));
+        let confirmed = self.pending.take_if(|(it, _)| cx.core.has_committed(&it.executed));
+        self.pending.get_or_insert((current, began));
+        Some(&self.committed.insert(confirmed?).0)
     }
 }
 

@@ -19,7 +19,7 @@ const INTERVAL_TOLERANCE: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub(crate) struct Archive {
     enabled: bool,
-    commits: Option<CommitWatch>,
+    commits: CommitWatch,
     /// The term that this node leads in, and the time of its first observation in that term.
     leadership: Option<(u64, Instant)>,
     running: bool,
@@ -35,15 +35,15 @@ pub(crate) struct Archive {
 impl Archive {
     pub(crate) fn new(config: &Config) -> Archive {
         let enabled = config.backup.to.is_some() && !config.raft.witness;
-        Archive { enabled, commits: enabled.then(CommitWatch::default), ..Archive::default() }
-    }
-
-    pub(crate) fn watch_commits(&mut self) {
-        self.commits.get_or_insert_default();
+        Archive { enabled, ..Archive::default() }
     }
 
     pub(crate) fn committed(&self) -> Option<&Committed> {
-        self.commits.as_ref()?.committed()
+        self.commits.committed().map(|(position, _)| position)
+    }
+
+    pub(crate) fn committed_until(&self) -> Option<(u64, Instant)> {
+        self.commits.committed().map(|(position, began)| (position.term, *began))
     }
 
     pub(crate) fn status(&self, cx: &Context) -> Option<Box<ArchiveStatus>> {
@@ -88,13 +88,12 @@ impl Archive {
         {
             self.flush_unix_ms = None;
         }
-        let Some(commits) = &mut self.commits else { return };
         let term = cx.core.record().term;
         if cx.leads() && self.leadership.is_none_or(|(known, _)| known != term) {
             (self.leadership, self.last_round) = (Some((term, cx.now)), None);
             self.status = ArchiveStatus { gaps: self.status.gaps, ..ArchiveStatus::default() };
         }
-        let Some(committed) = commits.on_observation(cx, began) else { return };
+        let Some(committed) = self.commits.on_observation(cx, began) else { return };
         let (Some(paths), Some(config)) = (cx.server.log_paths(), cx.core.config()) else { return };
         let interval = Duration::from_millis(cx.config.backup.archive_interval_ms);
         let is_due = self.last_round.is_none_or(|last| cx.now - last + INTERVAL_TOLERANCE >= interval);

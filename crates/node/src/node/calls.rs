@@ -8,7 +8,6 @@ use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
 use crate::switchover::site::SiteTarget;
 use crate::{Action, Caller, Context, FollowUp, ForceMajorityRequest, Newcomers, ReplyTo, SurvivorsPurpose};
-use std::time::Duration;
 use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
 use xenon_election::{Member, NodeId, Request as Ask, Standing, State};
 
@@ -133,14 +132,9 @@ impl Node {
                 self.drain.release(drain);
                 Reply::done("clients are released")
             }
-            Request::UnloggedWrite { server, user } => {
-                let answer = self.unlogged_writes.on_write(cx, out, server, &user);
-                self.publish_view();
-                answer
-            }
-            Request::ReplicasEqual { began_ms_ago } => {
+            Request::ReplicasEqual { .. } => {
                 self.recovery.comparisons.on_replicas_equal(cx, out);
-                self.unlogged_writes.on_replicas_equal(cx, out, Duration::from_millis(began_ms_ago))
+                Reply::done("the finding has ended")
             }
             Request::Claim { id, operation } => self.claim.claim(self.now, id, operation, by),
             Request::ReleaseClaim { id } => self.claim.release(id),

@@ -202,7 +202,6 @@ impl Node {
                     // The clone's replication source was reset, so a new observation is needed.
                     self.server.on_change(&server_context!(self));
                     self.recovery.comparisons.forget(&mut self.out);
-                    self.unlogged_writes.forget(&mut self.out);
                     self.server.until.release_applier();
                 }
             }

@@ -43,7 +43,6 @@ use crate::start::Start;
 use crate::store::StoreWatch;
 use crate::switchover::Switchover;
 use crate::switchover::drain::Drain;
-use crate::unlogged_writes::UnloggedWrites;
 use crate::{Action, Input, JoinMode, Op, Out, RewindOutcome, SurveyOutcome};
 use checks::checks;
 use effects::Pending;
@@ -142,7 +141,6 @@ pub struct Node {
     store: StoreWatch,
     archive: Archive,
     tasks: PrimaryTaskWatch,
-    unlogged_writes: UnloggedWrites,
     claim: ClaimSlot,
     flow: Flow,
     reports: Reports,
@@ -217,7 +215,6 @@ impl Node {
             store: StoreWatch::default(),
             tasks: PrimaryTaskWatch::new(now, notes.tasks),
             claim: ClaimSlot::default(),
-            unlogged_writes: UnloggedWrites::new(now, notes.unlogged_writes),
             flow: Flow::new(notes.throttle),
             reports: Reports::new(now, notes.last_promotion),
             config,
@@ -342,9 +339,9 @@ impl Node {
         self.server.observed()
     }
 
-    /// Tracks the committed position even without an archive, for checks of invariants.
-    pub fn watch_commits(&mut self) {
-        self.archive.watch_commits();
+    /// D6: returns the term that this node leads in, and the time before which a majority has all its server's commits.
+    pub fn replicated_until(&self) -> Option<(u64, Instant)> {
+        self.archive.committed_until()
     }
 
     /// A1: returns the newest position that this node may archive as the leader.
@@ -448,15 +445,8 @@ impl Node {
                 }
             }
             Input::Preflight(preflight) => {
-                let unlogged = self.unlogged_writes.blocker(cx);
-                let request = self.switchover.on_preflight(
-                    cx,
-                    out,
-                    self.tasks.known(),
-                    &self.flow,
-                    unlogged,
-                    *preflight,
-                );
+                let request =
+                    self.switchover.on_preflight(cx, out, self.tasks.known(), &self.flow, *preflight);
                 self.ask_core_if(request);
             }
             Input::Logs(paths) => self.on_logs(*paths),

@@ -69,7 +69,7 @@ impl Node {
         let unfit = unfit.or_else(|| self.recovery.comparisons.unfit_reason(self.core.followed().is_some()));
         let unfit = unfit.or_else(|| self.maintenance.unfit_reason(&context!(self)));
         let possible_replicas = self.members.absent.possible_replicas(&context!(self));
-        LocalView { unfit, has_unlogged_writes: self.unlogged_writes.exist(), possible_replicas, ..view }
+        LocalView { unfit, possible_replicas, ..view }
     }
 
     /// S3: a doubt is saved before the new paths replace the evidence for it.

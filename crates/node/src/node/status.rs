@@ -188,7 +188,6 @@ impl Node {
         let missed = coded(Code::SwitchoverFailed, self.switchover.scheduled().warning(self.now));
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
         all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(&cx)));
-        all.extend(self.unlogged_writes.warning(&cx));
         all.extend(self.flow.warning());
         all.extend(self.departure.warning(self.now));
         all.extend(self.agent_warnings.unmovable_accounts.iter().map(|user| unmovable_account(user)));

@@ -471,8 +471,6 @@ pub enum StateFile {
     Until,
     /// The newest backup, for which binary logs are kept.
     BackupHold,
-    /// The users that have written with `sql_log_bin=0`.
-    UnloggedWrites,
     /// The tables whose rows differ from the primary's.
     DifferingTables,
 }

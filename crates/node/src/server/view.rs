@@ -25,7 +25,6 @@ impl Server {
             stuck: self.local.health.verdict() == Verdict::Hung,
             failures: self.local.recent_failures(cx.now),
             harmless: self.harmless.known(),
-            has_unlogged_writes: false,
             possible_replicas: Vec::new(),
         }
     }

@@ -195,7 +195,6 @@ impl Switchover {
         out: &mut Out,
         tasks: Option<&PrimaryTasks>,
         flow: &Flow,
-        unlogged_writes: Option<Refusal>,
         Preflight { work, login, purged, mut activity }: Preflight,
     ) -> Option<CoreRequest> {
         let Some(mut pending) = self.pending.take_if(|pending| pending.preparing.is_none()) else {
@@ -215,9 +214,8 @@ impl Switchover {
             );
             return None;
         }
-        // Waiting brings neither the missing changes nor a missing plugin.
-        let lasting: Vec<Refusal> =
-            unlogged_writes.into_iter().chain(accounts_blocker(&activity.locked_out)).collect();
+        // Waiting does not bring a missing plugin.
+        let lasting = Vec::from_iter(accounts_blocker(&activity.locked_out));
         pending.retain_unfinished_xa(&mut activity.prepared_xa);
         let is_recent = cx.now - pending.asked < STALE_STATUS_WINDOW;
         if pending.site.is_some() && is_recent && !activity.prepared_xa.is_empty() {

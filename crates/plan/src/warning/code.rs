@@ -161,8 +161,6 @@ codes! {
     TablesDiffer "tables-differ" Warning;
     /// The primary has data that is in no binary log.
     UnloggedData "unlogged-data" Warning;
-    /// A session at a client port has written with `sql_log_bin=0`.
-    UnloggedWrites "unlogged-writes" Warning;
     /// A node must be rebuilt and waits for an operator.
     RebuildNeeded "rebuild-needed" Critical;
     /// A rebuild is due and cannot start or continue.

@@ -121,6 +121,18 @@ pub(crate) async fn log_in_early(
         .await
 }
 
+/// Opens a session of the port itself.
+pub(crate) async fn log_in_as(
+    target: &Target,
+    source: Source,
+    user: &str,
+    password: &str,
+) -> Result<Server, Failure> {
+    let mut handshake = Handshake::own(user);
+    handshake.capabilities |= Flags::CLIENT_SSL;
+    log_in_with(target, source, &handshake, &Secret::password(password.as_bytes())).await
+}
+
 async fn log_in_with(
     target: &Target,
     source: Source,

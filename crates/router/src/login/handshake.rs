@@ -86,6 +86,7 @@ impl Greeting {
             reports_change_in_eof: is_mariadb,
             has_user_variables_view: is_mariadb,
             parses_prepared_again: !is_mariadb,
+            kill_releases_commits: is_mariadb,
         }
     }
 }
@@ -105,6 +106,8 @@ pub(crate) struct Behaviour {
     pub(crate) parses_prepared_again: bool,
     /// An EOF packet reports a change of state. MySQL leaves that to the next OK packet (seen on 9.7).
     pub(crate) reports_change_in_eof: bool,
+    /// Any `KILL` but `KILL SOFT` ends a commit's wait for a replica, and its client gets OK (seen on MariaDB 10.11).
+    pub(crate) kill_releases_commits: bool,
 }
 
 /// A client's handshake response.

@@ -10,7 +10,7 @@ mod old_tls;
 mod origin;
 mod relay;
 
-pub(crate) use backend::{abandon, connect, log_in, log_in_early};
+pub(crate) use backend::{abandon, connect, log_in, log_in_as, log_in_early};
 pub(crate) use credentials::{Credential, Credentials};
 pub(crate) use handshake::{Behaviour, Greeting, Handshake, auth_switch};
 pub(crate) use key::{Key, random};

@@ -1,5 +1,6 @@
 //! Sends a COMMIT together with its tag, and runs an autocommit write as such a transaction. `doubt` looks the tag up.
 
+use super::confirmation::Unconfirmed;
 use super::context::Context;
 use super::exchange::Outcome;
 use super::{End, Session};
@@ -103,15 +104,16 @@ impl Session {
         &mut self,
         command: &mut Command,
         commit: TaggedCommit,
+        unconfirmed: Option<&Unconfirmed>,
     ) -> Result<Outcome, End> {
         if command.kind() != Some(Kind::Commit) {
-            return Box::pin(self.write_in_transaction(command, commit)).await;
+            return Box::pin(self.write_in_transaction(command, commit, unconfirmed)).await;
         }
         // The client's text keeps its comments for the server's logs.
         let text = if command.code == QUERY { command.argument() } else { b"COMMIT" };
-        match self.commit(text, &commit).await? {
+        match self.commit(text, &commit, unconfirmed).await? {
             Commit::Answered(reply, followed_by) => self.deliver(command, &reply, followed_by),
-            Commit::Untagged => Box::pin(self.exchange(command)).await,
+            Commit::Untagged => Box::pin(self.exchange(command, unconfirmed)).await,
             Commit::InDoubt { was_disconnected } => {
                 Ok(Outcome::InDoubt(Box::new(Doubt { commit, was_disconnected, kept: None })))
             }
@@ -123,6 +125,7 @@ impl Session {
         &mut self,
         command: &mut Command,
         commit: TaggedCommit,
+        unconfirmed: Option<&Unconfirmed>,
     ) -> Result<Outcome, End> {
         let Some(begun) = self.run_own(b"BEGIN").await? else { return Ok(Outcome::Uncommitted) };
         if is_error(&begun) {
@@ -140,10 +143,11 @@ impl Session {
         }
         let written = OkPacket::parse(&written).filter(|_| written.first() == Some(&OK));
         let written = written.ok_or(End::Unsafe("a write has returned rows"))?;
-        let committed = match self.commit(b"COMMIT", &commit).await? {
+        let committed = match self.commit(b"COMMIT", &commit, unconfirmed).await? {
             Commit::Answered(reply, _) => reply,
             Commit::Untagged => match self.run_own(b"COMMIT").await? {
-                Some(reply) => reply,
+                Some(reply) if self.may_forward(&reply, unconfirmed).await => reply,
+                Some(_) => return Ok(Outcome::Unconfirmed),
                 None => return Ok(Outcome::Broken),
             },
             Commit::InDoubt { was_disconnected } => {
@@ -164,7 +168,12 @@ impl Session {
 
     /// Sends the tag and the COMMIT as one text, in which an error ends the rest. A COMMIT that was merely queued behind
     /// a failed tag would commit without it.
-    async fn commit(&mut self, text: &[u8], commit: &TaggedCommit) -> Result<Commit, End> {
+    async fn commit(
+        &mut self,
+        text: &[u8],
+        commit: &TaggedCommit,
+        unconfirmed: Option<&Unconfirmed>,
+    ) -> Result<Commit, End> {
         let has_option = self.handshake.capabilities.contains(CapabilityFlags::CLIENT_MULTI_STATEMENTS);
         let (context, client) = (&self.context, &mut self.client);
         let server = self.server.as_mut().ok_or(End::ServerLeft)?;
@@ -199,10 +208,22 @@ impl Session {
             self.disconnect();
         }
         match replied {
-            Replied::Commit(reply) => Ok(Commit::Answered(reply, FollowedBy::SetOption)),
+            Replied::Commit(reply) if self.may_forward(&reply, unconfirmed).await => {
+                Ok(Commit::Answered(reply, FollowedBy::SetOption))
+            }
+            // The commit has ended, so it cannot run in a later term.
+            Replied::Commit(_) => Ok(Commit::InDoubt { was_disconnected: true }),
             Replied::TagFailed(error) => Box::pin(self.after_failed_tag(error)).await,
             Replied::Option(_) => Ok(Commit::Untagged),
         }
+    }
+
+    /// D6: returns whether the client may get this reply to a COMMIT.
+    async fn may_forward(&mut self, reply: &[u8], unconfirmed: Option<&Unconfirmed>) -> bool {
+        let (Some(command), Some(Server { target, .. })) = (unconfirmed, self.server.as_mut()) else {
+            return true;
+        };
+        is_error(reply) || Box::pin(self.context.confirms(command, target)).await
     }
 
     /// The failure may have rolled the transaction back, and a plain COMMIT would then succeed without committing.

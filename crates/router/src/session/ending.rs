@@ -108,10 +108,6 @@ impl Session {
     }
 
     pub(super) async fn close(mut self: Box<Self>, end: &End) {
-        // The server may complete a statement whose client has left.
-        if self.unlogged_writes.is_running {
-            self.report_unlogged_write().await;
-        }
         let is_killed_holder =
             matches!(end, End::ServerLeft) && self.is_lock_holder && self.was_killed().await;
         let reason = if is_killed_holder { None } else { self.reason_for(end) };

@@ -1,6 +1,7 @@
 //! Sends one command to the server and relays its reply.
 
 use super::commit::Doubt;
+use super::confirmation::Unconfirmed;
 use super::context::Context;
 use super::{End, Session};
 use crate::command::{Command, RESET_CONNECTION};
@@ -25,7 +26,9 @@ pub(super) enum Outcome {
     Broken,
     /// The connection broke during an autocommit write, before the port sent its COMMIT.
     Uncommitted,
-    /// The connection broke during a tagged COMMIT.
+    /// The server has reported a commit without a tag, and nothing proves that a replica has it.
+    Unconfirmed,
+    /// The connection broke during a tagged COMMIT, or nothing proves that a replica has it.
     InDoubt(Box<Doubt>),
 }
 
@@ -41,6 +44,9 @@ struct Exchange<'a> {
     tracking: Tracking,
     intercepts_refusal: bool,
     has_reply: bool,
+    unconfirmed: Option<&'a Unconfirmed>,
+    /// The client's buffer has the end of a result, which may report a commit.
+    has_unconfirmed_result: bool,
 }
 
 impl Session {
@@ -52,7 +58,11 @@ impl Session {
         }
     }
 
-    pub(super) async fn exchange(&mut self, command: &mut Command) -> Result<Outcome, End> {
+    pub(super) async fn exchange(
+        &mut self,
+        command: &mut Command,
+        unconfirmed: Option<&Unconfirmed>,
+    ) -> Result<Outcome, End> {
         let intercepts_refusal = self.recovers_from_refusal(command);
         let tracking = self.tracking();
         let server = self.server.as_mut().ok_or(End::ServerLeft)?;
@@ -68,6 +78,8 @@ impl Session {
             tracking,
             intercepts_refusal,
             has_reply: false,
+            unconfirmed,
+            has_unconfirmed_result: false,
         };
         let result = tokio::select! {
             biased;
@@ -76,6 +88,10 @@ impl Session {
         };
         match result {
             Err(End::ServerLeft) if !exchange.has_reply => Ok(Outcome::Broken),
+            Ok(Outcome::Unconfirmed) => {
+                self.client.discard_output();
+                Ok(Outcome::Unconfirmed)
+            }
             Err(end) => {
                 // Either side may be in the middle of a packet, which any further byte would falsify.
                 self.server = None;
@@ -105,6 +121,11 @@ impl Exchange<'_> {
             sent?;
         }
         while !self.reply.is_done() {
+            // Waiting and relaying rows both flush the client's buffer.
+            let may_flush = self.server.head().is_none_or(|head| !self.reply.is_status_packet(head));
+            if may_flush && !self.confirm_results().await {
+                return Ok(Outcome::Unconfirmed);
+            }
             let head = match self.server.head() {
                 Some(head) => head,
                 None => self.wait_for_server().await?,
@@ -125,8 +146,26 @@ impl Exchange<'_> {
                 return Ok(Outcome::Refused(packet[HEADER..].to_vec()));
             }
             self.relay_status(head, &mut packet)?;
+            let ends_result = head.first != ERR && (self.reply.is_first() || self.reply.is_done());
+            let status = self.reply.summary.status;
+            self.has_unconfirmed_result |=
+                ends_result && self.unconfirmed.is_some_and(|it| it.may_have_committed(status));
         }
-        Ok(Outcome::Answered(self.reply.summary))
+        Ok(if self.confirm_results().await {
+            Outcome::Answered(self.reply.summary)
+        } else {
+            Outcome::Unconfirmed
+        })
+    }
+
+    /// D6: returns whether the client may get the results in its buffer.
+    async fn confirm_results(&mut self) -> bool {
+        match self.unconfirmed {
+            Some(command) if std::mem::take(&mut self.has_unconfirmed_result) => {
+                Box::pin(self.context.confirms(command, self.target)).await
+            }
+            _ => true,
+        }
     }
 
     /// L8: only a read's reply needs the lease. An acknowledged commit is true under any later primary (I2), and withholding

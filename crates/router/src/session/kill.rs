@@ -64,7 +64,8 @@ impl Session {
                 let mut server =
                     login::log_in(target, self.context.source(target), &self.handshake, credential).await?;
                 let scope = if kill.query_only { "QUERY" } else { "CONNECTION" };
-                let result = server.query(&format!("KILL {scope} {thread}")).await;
+                let mode = if server.greeting.behaviour().kill_releases_commits { "SOFT" } else { "" };
+                let result = server.query(&format!("KILL {mode} {scope} {thread}")).await;
                 server.quit().await;
                 result?;
             }

@@ -1,6 +1,7 @@
 //! One client's session. This file waits for commands and decides whether they may run.
 
 mod commit;
+mod confirmation;
 mod context;
 mod doubt;
 mod ending;
@@ -10,9 +11,9 @@ mod lease;
 mod locks;
 mod pacing;
 mod placement;
+mod refusals;
 mod replay;
 mod start;
-mod unlogged;
 
 use crate::closings::AccountUse;
 use crate::command::{
@@ -29,7 +30,7 @@ use crate::reason::PinReason;
 use crate::reply::{Shape, Summary};
 use crate::routes::Port;
 use crate::server::Server;
-use crate::sql::{Kind, leftover};
+use crate::sql::{Binlog, Kind, Statement, leftover};
 use crate::state::{State, Transaction};
 use context::{Context, Interruption, Retry};
 use ending::End;
@@ -41,7 +42,6 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-use unlogged::UnloggedWrites;
 
 struct Session {
     context: Context,
@@ -71,7 +71,8 @@ struct Session {
     has_stalled: bool,
     /// The other sessions of the client's host know that this one may hold a lock.
     is_lock_holder: bool,
-    unlogged_writes: UnloggedWrites,
+    /// When the open transaction first sent a statement that may have committed.
+    first_write_at: Option<Instant>,
     writes: Writes,
     account_use: Option<AccountUse>,
     /// The open or lost transaction, if the port has seen it begin.
@@ -209,6 +210,7 @@ impl Session {
                     continue;
                 }
             }
+            let unconfirmed = self.prepare_confirmation(command).await;
             if self.lacks_lease_for(command) {
                 if retry.is_over() {
                     return Box::pin(self.give_up(command, &retry)).await;
@@ -242,8 +244,10 @@ impl Session {
             self.has_stalled &= self.has_open_work() || !self.state.may_open_work(command);
             self.before_exchange(command);
             let outcome = match self.tag_for(command) {
-                Some(commit) => Box::pin(self.exchange_with_tag(command, commit)).await?,
-                None => self.exchange(command).await?,
+                Some(commit) => {
+                    Box::pin(self.exchange_with_tag(command, commit, unconfirmed.as_ref())).await?
+                }
+                None => self.exchange(command, unconfirmed.as_ref()).await?,
             };
             match outcome {
                 Outcome::Answered(summary) => return self.finish(command, &summary).await,
@@ -254,6 +258,10 @@ impl Session {
                     }
                 }
                 Outcome::Broken => Box::pin(self.on_broken(command, &mut retry)).await?,
+                Outcome::Unconfirmed => {
+                    self.lost_term = self.term;
+                    return Err(self.on_lost_statement(command));
+                }
                 Outcome::Uncommitted => {
                     retry.renew(&self.context);
                     retry.on_interrupted();
@@ -320,15 +328,21 @@ impl Session {
 
     /// Makes the last checks before a command is sent. Returns the answer if the port gives it in place of the server.
     async fn admit(&mut self, command: &mut Command) -> Result<Option<Vec<u8>>, End> {
-        let server = self.server.as_mut().ok_or(End::ServerLeft)?;
         // A write depends on sql_log_bin, which a procedure may have changed.
+        let is_write = |it: &Statement| it.kind == Kind::Write || it.kind == Kind::Other && it.changes_data;
         let needs_settings = command.code == PREPARE
-            || command
-                .runs()
-                .is_some_and(|it| it.reads == 0 && (command.prepared.is_some() || it.kind == Kind::Write));
+            || command.runs().is_some_and(|it| {
+                command.prepared.is_some() && it.reads == 0
+                    || is_write(it) && it.reads & leftover::DIAGNOSTICS == 0
+            });
         if needs_settings && self.state.has_stale_settings() {
+            let server = self.server.as_mut().ok_or(End::ServerLeft)?;
             Box::pin(self.state.refresh_settings(server)).await?;
         }
+        if let Some(refusal) = command.runs().and_then(|statement| self.refusal_of(statement)) {
+            return Ok(Some(refusal));
+        }
+        let server = self.server.as_mut().ok_or(End::ServerLeft)?;
         if let Some(statement) = command.runs() {
             if !self.is_started && statement.kind == Kind::Compound {
                 // Later statements would run before the account has been checked.
@@ -337,9 +351,6 @@ impl Session {
                     *b"HY000",
                     "reset the expired password with a single statement first",
                 )));
-            }
-            if self.context.port == Port::Replica && statement.allows_writes && statement.kind != Kind::Set {
-                return Ok(Some(errors::read_port()));
             }
             if command.prepared.is_some_and(|id| !self.state.may_execute(id)) {
                 return Err(End::Unsafe(
@@ -364,7 +375,6 @@ impl Session {
             if self.state.may_use_next_transaction(statement) {
                 Box::pin(self.state.count_commits(server, command)).await?;
             }
-            self.unlogged_writes.is_running = self.state.is_unlogged && statement.may_write();
         }
         match kill::targets(command) {
             kills if kills.is_empty() => Ok(None),
@@ -393,9 +403,6 @@ impl Session {
         }
         self.state.on_reply(command, summary, self.context.shared.stored_objects.takes_locks());
         self.record(command, summary);
-        if self.state.is_unlogged {
-            Box::pin(self.after_unlogged_statement(command, summary)).await;
-        }
         if command.code == SET_OPTION && !summary.failed {
             let is_on = command.argument().first() == Some(&0);
             self.handshake.capabilities.set(CapabilityFlags::CLIENT_MULTI_STATEMENTS, is_on);
@@ -417,9 +424,10 @@ impl Session {
             Box::pin(self.state.forbid_writes(server)).await?;
         }
         // Settings that are read now survive a crash of the server.
+        let may_be_unlogged = statement.is_some_and(|it| it.binlog != Binlog::Kept);
         if self.state.has_stale_settings()
             && self.is_started
-            && !self.state.leftovers.are_expected()
+            && (may_be_unlogged || !self.state.leftovers.are_expected())
             && (command.code == INIT_DB || statement.is_some_and(|it| it.only_sets))
         {
             Box::pin(self.state.refresh_settings_after_set(server)).await?;

@@ -54,8 +54,7 @@ impl Session {
         if command.kind() == Some(Kind::Rollback) {
             writes.rows = 0;
         }
-        if statement.is_some_and(|it| it.changes_data) && summary.affected_rows > 0 && !self.state.is_unlogged
-        {
+        if statement.is_some_and(|it| it.changes_data) && summary.affected_rows > 0 {
             let rows = summary.affected_rows.saturating_add((command.packet.len() / BYTES_PER_ROW) as u64);
             writes.rows = writes.rows.saturating_add(rows);
         }

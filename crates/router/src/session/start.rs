@@ -2,7 +2,6 @@
 
 use super::context::{Context, Retry};
 use super::pacing::Writes;
-use super::unlogged::UnloggedWrites;
 use super::{End, Session};
 use crate::command::Command;
 use crate::errors::{self, Obstacle};
@@ -94,7 +93,7 @@ impl Session {
             has_moved: false,
             has_stalled: false,
             is_lock_holder: false,
-            unlogged_writes: UnloggedWrites::default(),
+            first_write_at: None,
             writes: Writes::new(),
             account_use: None,
             recording: None,

@@ -6,6 +6,7 @@
 mod definition;
 mod expressions;
 mod functions;
+mod kill;
 mod lock_name;
 mod set;
 #[cfg(test)]
@@ -13,6 +14,7 @@ mod tests;
 
 use crate::reason::PinReason;
 pub(crate) use definition::{changes_session, state_used_by};
+pub(crate) use kill::soften_kills;
 pub(crate) use lock_name::LockName;
 pub(crate) use xenon_dialect::lexer::Syntax;
 use xenon_dialect::lexer::{Lexer, Token};
@@ -103,6 +105,17 @@ pub(crate) enum Access {
     Argument,
 }
 
+/// What a text does to `sql_log_bin`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Binlog {
+    /// The text switches it on, or leaves it alone.
+    #[default]
+    Kept,
+    /// Only the server knows the new value.
+    Computed,
+    Off,
+}
+
 /// A `KILL` with a literal id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Kill {
@@ -130,8 +143,7 @@ pub(crate) struct Statement {
     pub(crate) changes_data: bool,
     /// The text has a locking read.
     pub(crate) locks_rows: bool,
-    /// The text may switch `sql_log_bin` off.
-    pub(crate) disables_binlog: bool,
+    pub(crate) binlog: Binlog,
     /// The statement adds one to the session's counters of created tables, table locks or flushes.
     pub(crate) is_counted: bool,
     /// The only result is that of one `GET_LOCK()`.
@@ -149,6 +161,7 @@ pub(crate) struct Statement {
     pub(crate) allows_writes: bool,
     /// The text begins with CREATE, so its semicolons may belong to the body of a stored program.
     pub(crate) may_define_program: bool,
+    pub(crate) prepares_xa: bool,
     /// The text writes a file, draws from a sequence or fixes a snapshot. A second execution would not be the same.
     pub(crate) depends_on_first_run: bool,
     pub(crate) only_shows: bool,
@@ -168,6 +181,7 @@ impl Statement {
 
     pub(crate) fn parse(text: &[u8], syntax: Syntax) -> Statement {
         let (mut statement, mut lexer, mut count) = (Statement::default(), Lexer::new(text, syntax), 0);
+        let mut defines_program = false;
         while !lexer.rest.is_empty() {
             let mut first = lexer.next_token();
             if first.is("set") && lexer.accept(&["statement"]) {
@@ -189,6 +203,7 @@ impl Statement {
                 statement.kind = statement.classify(first, lexer, text.len());
                 statement.may_define_program |=
                     count == 1 && first.is("create") && statement.effects.is_empty();
+                defines_program |= count == 1 && first.is_any(&["create", "alter"]) && names_program(lexer);
                 statement.scan(first, &mut lexer);
             }
         }
@@ -204,6 +219,10 @@ impl Statement {
         if is_ambiguous || statement.effects.len() >= EFFECTS_MAX {
             statement.kind = Kind::Compound;
             statement.effects = Statement::opaque().effects;
+        }
+        // The body does not run now.
+        if defines_program {
+            statement.binlog = Binlog::Kept;
         }
         let lock_calls = statement.effects.iter().filter(|effect| matches!(effect, Effect::GetLock(_)));
         statement.is_plain_commit &= statement.kind == Kind::Commit
@@ -224,11 +243,7 @@ impl Statement {
 
     /// Returns whether the text shows no effect that outlasts a rollback. Stored objects can still have one.
     pub(crate) fn is_repeatable(&self) -> bool {
-        self.effects.is_empty()
-            && self.kills.is_empty()
-            && !self.runs_program()
-            && !self.disables_binlog
-            && !self.depends_on_first_run
+        self.effects.is_empty() && self.kills.is_empty() && !self.runs_program() && !self.depends_on_first_run
     }
 
     /// Returns whether the text is one statement that changes nothing.
@@ -337,6 +352,7 @@ impl Statement {
             b"handler" => self.add(Effect::Pin(PinReason::Cursor)),
             b"xa" if rest.accept(&["start", "begin"]) => self.add(Effect::BeginXa),
             b"xa" if rest.accept(&["commit", "rollback"]) => self.add(Effect::EndXa),
+            b"xa" if rest.accept(&["prepare"]) => self.prepares_xa = true,
             b"kill" => self.kill(rest, text_len),
             _ if first
                 .is_any(&["execute", "begin", "if", "case", "for", "while", "loop", "repeat", "declare"])
@@ -360,6 +376,12 @@ impl Statement {
             match rest.next_token() {
                 Token::End => return,
                 Token::Quoted(text) => {
+                    let mut inner = Lexer::new(text, Syntax::default());
+                    if inner.accept(&["set"]) {
+                        let mut set = Statement::default();
+                        set.set(inner);
+                        self.binlog = self.binlog.max(set.binlog);
+                    }
                     let used = state_used_by(&String::from_utf8_lossy(text));
                     self.read(used & (leftover::DIAGNOSTICS | leftover::SEQUENCE));
                     if used & leftover::HIDDEN_SETTINGS != 0 {
@@ -420,6 +442,13 @@ fn is_plain_commit(mut rest: Lexer<'_>) -> bool {
     rest.peek() == Token::End
 }
 
+/// Returns whether a CREATE or ALTER concerns a stored program.
+fn names_program(mut rest: Lexer<'_>) -> bool {
+    let mut words = std::iter::repeat_with(|| rest.next_token())
+        .take_while(|token| *token != Token::End && !token.is_any(&["table", "view", "index", "database"]));
+    words.any(|token| token.is_any(&["procedure", "function", "trigger", "event", "package"]))
+}
+
 fn changes_data(first: Token<'_>, rest: Lexer<'_>) -> bool {
     const ALWAYS: [&str; 12] = [
         "insert", "update", "delete", "replace", "load", "call", "alter", "truncate", "rename", "grant",
@@ -427,6 +456,7 @@ fn changes_data(first: Token<'_>, rest: Lexer<'_>) -> bool {
     ];
     first.is_any(&ALWAYS)
         || first.is_any(&["create", "drop"]) && !rest.peek().is_any(&["temporary", "prepare"])
+        || first.is("set") && rest.peek().is_any(&["password", "default"])
         || first.is("with") && rest.has(&["update", "delete"])
 }
 

@@ -1,7 +1,7 @@
 //! Finds the targets of a SET statement.
 
 use super::definition::is_random_seed;
-use super::{Effect, Statement};
+use super::{Binlog, Effect, Statement};
 use crate::reason::PinReason;
 use xenon_dialect::lexer::{Lexer, Token};
 
@@ -75,7 +75,19 @@ impl Statement {
             self.add(Effect::TracksChanges);
         } else if word.is("sql_log_bin") {
             rest.skip_past(|token| token == Token::Symbol(b'='));
-            self.disables_binlog |= !rest.accept(&["1", "on", "true"]);
+            let value = match rest.next_token() {
+                Token::Quoted(text) => Token::Word(text),
+                token => token,
+            };
+            let is_whole = matches!(rest.peek(), Token::End | Token::Symbol(b',')) || rest.peek().is("for");
+            let binlog = if is_whole && value.is_any(&["1", "on", "true"]) {
+                Binlog::Kept
+            } else if is_whole && value.is_any(&["0", "off", "false"]) {
+                Binlog::Off
+            } else {
+                Binlog::Computed
+            };
+            self.binlog = self.binlog.max(binlog);
         }
     }
 }

@@ -104,6 +104,27 @@ fn tells_stored_functions_from_column_lists() {
 }
 
 #[test]
+fn softens_only_leading_kills() {
+    for (text, softened) in [
+        ("KILL 7", Some("KILL SOFT  7")),
+        ("kill/**/hard query id 7", Some("kill/**/SOFT query id 7")),
+        ("KILL SOFT USER 'a;b'; KILL(7)", Some("KILL SOFT USER 'a;b'; KILL SOFT (7)")),
+        (
+            "/*!50000 KILL*/ QUERY ?; SELECT '; KILL 7'",
+            Some("/*!50000 KILL SOFT */ QUERY ?; SELECT '; KILL 7'"),
+        ),
+        ("CREATE PROCEDURE p() BEGIN DO 1; KILL 7; END", None),
+        ("SELECT 'KILL 7'", None),
+    ] {
+        assert_eq!(
+            soften_kills(text.as_bytes(), Syntax::default()).as_deref(),
+            softened.map(str::as_bytes),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn finds_the_id_of_a_kill() {
     assert_eq!(parse("DO 1; KILL QUERY 77; DO 2").kills, [Kill { id: 77, at: 17, len: 2, query_only: true }]);
     for other in ["KILL", "KILL QUERY ID 7", "KILL @x", "KILL 7 + 1", "SELECT '; KILL 7'"] {

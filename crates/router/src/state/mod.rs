@@ -10,11 +10,11 @@ mod statements;
 mod transfer;
 mod variables;
 
-use crate::command::{Command, PREPARE, QUERY};
+use crate::command::{Command, PREPARE, PROCESS_KILL, QUERY};
 use crate::login::Behaviour;
 use crate::reason::PinReason;
 use crate::reply::{OK, PreparedOk};
-use crate::sql::{Kind, Statement, Syntax, TableName, leftover};
+use crate::sql::{Kind, Statement, Syntax, TableName, leftover, soften_kills};
 pub(crate) use catalog::VariableCatalog;
 use leftovers::Leftovers;
 use named_locks::NamedLocks;
@@ -68,7 +68,7 @@ pub(crate) struct State {
     pub(crate) prepared: PreparedStatements,
     pub(crate) leftovers: Leftovers,
     pub(crate) named_locks: NamedLocks,
-    /// The session has `sql_log_bin=0`, or has set it since the settings were read.
+    /// The session had `sql_log_bin=0` when its settings were read.
     pub(crate) is_unlogged: bool,
     /// The client would get the state tracker's entries on a direct connection too.
     pub(crate) client_tracks_changes: bool,
@@ -159,6 +159,10 @@ impl State {
             || self.has_table_locks
             || self.has_global_lock
             || self.prepared.has_open()
+    }
+
+    pub(crate) fn is_in_xa(&self) -> bool {
+        self.in_xa && self.may_be_in_transaction()
     }
 
     pub(crate) fn commits_each_statement(&self) -> bool {
@@ -253,12 +257,33 @@ impl State {
     /// Attaches the statement to a command that has just been read.
     pub(crate) fn analyze(&mut self, command: &mut Command) {
         self.prepared.resolve(command);
+        if self.behaviour.kill_releases_commits {
+            self.soften_kill(command);
+        }
         if matches!(command.code, QUERY | PREPARE) {
             let mut statement = Statement::parse(command.argument(), self.syntax);
             if command.is_partial() {
-                statement = Statement { reads: statement.reads, allows_writes: true, ..Statement::opaque() };
+                statement = Statement {
+                    reads: statement.reads,
+                    binlog: statement.binlog,
+                    allows_writes: true,
+                    ..Statement::opaque()
+                };
             }
             command.statement = Some(Arc::new(statement));
+        }
+    }
+
+    /// D6: a driver's query timeout must not end a commit's wait for a replica.
+    fn soften_kill(&self, command: &mut Command) {
+        match (command.code, command.id()) {
+            (PROCESS_KILL, Some(id)) => command.rewrite(QUERY, format!("KILL SOFT {id}").as_bytes()),
+            (QUERY | PREPARE, _) => {
+                if let Some(text) = soften_kills(command.argument(), self.syntax) {
+                    command.rewrite(command.code, &text);
+                }
+            }
+            _ => {}
         }
     }
 

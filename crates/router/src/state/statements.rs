@@ -75,7 +75,6 @@ impl State {
         // Other errors can precede the server's counting, and counting too many would hide a routine's statement.
         let has_run = !summary.failed || summary.error_code == TABLE_EXISTS;
         self.counted_statements += u64::from(statement.is_counted && has_run && !is_compound);
-        self.is_unlogged |= statement.disables_binlog && (!summary.failed || summary.has_several_results);
         for effect in &statement.effects {
             // A failed statement has no effects, except those of the expressions that it has evaluated.
             let is_in_expression = matches!(

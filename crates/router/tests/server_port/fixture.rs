@@ -5,7 +5,7 @@ pub(crate) use crate::relay::{Health, Relay};
 use crate::relay::{Loss, relay};
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -101,7 +101,11 @@ pub(crate) struct Agents {
     /// The routers that get lock reports.
     pub(crate) routers: Mutex<Vec<Router>>,
     pub(crate) threads: Mutex<Vec<u32>>,
-    pub(crate) unlogged_writes: Mutex<Vec<String>>,
+    replication_account: (String, String),
+    /// The leader reports that a majority has all commits.
+    pub(crate) vouches: AtomicBool,
+    /// The number of questions about that.
+    pub(crate) replication_questions: AtomicU32,
 }
 
 impl Agents {
@@ -119,7 +123,9 @@ impl Agents {
             account: options.agent_account.clone().unwrap(),
             routers: Mutex::default(),
             threads: Mutex::default(),
-            unlogged_writes: Mutex::default(),
+            replication_account: (server.admin.user.clone(), server.admin.password.clone()),
+            vouches: AtomicBool::new(true),
+            replication_questions: AtomicU32::default(),
         })
     }
 }
@@ -143,9 +149,13 @@ impl Peers for Agents {
         Box::pin(async { Some(()) })
     }
 
-    fn report_unlogged_write(&self, _: &Target, user: String) -> PeerAnswer<'_, ()> {
-        self.unlogged_writes.lock().unwrap().push(user);
-        Box::pin(async { Some(()) })
+    fn replication_account(&self) -> (String, String) {
+        self.replication_account.clone()
+    }
+
+    fn replication_age(&self, _: &Target) -> PeerAnswer<'_, Duration> {
+        self.replication_questions.fetch_add(1, Ordering::SeqCst);
+        Box::pin(async { self.vouches.load(Ordering::SeqCst).then_some(Duration::ZERO) })
     }
 
     fn commit_outcome(&self, _: &Target, commit: CommitQuestion) -> PeerAnswer<'_, CommitOutcome> {

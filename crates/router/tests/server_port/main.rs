@@ -1,6 +1,7 @@
 //! The client port in front of one real server. The tests change the routes themselves, so they need no cluster.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod acknowledgements;
 mod client;
 mod continuity;
 mod cooperation;
@@ -12,6 +13,7 @@ mod lease;
 mod logins;
 mod moves;
 mod pacing;
+mod refusals;
 mod relay;
 mod stored_objects;
 mod transactions;

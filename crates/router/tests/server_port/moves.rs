@@ -14,7 +14,6 @@ crate::on_both_families!(
     inherited_variables_move,
     harmless_statements_move,
     hidden_state_closes_the_connection,
-    unlogged_writes_are_reported,
     pinned_sessions_are_listed_and_closed,
     lost_values_give_an_error,
     failed_move_closes_the_connection,
@@ -223,43 +222,6 @@ fn hidden_state_closes_the_connection(fixture: &mut Fixture<'_>) {
         fixture.drain(std::time::Duration::from_secs(1));
         fixture.fail_over();
         assert_eq!(client.query(after).error, Some(CLOSED), "{before}");
-    }
-}
-
-fn unlogged_writes_are_reported(fixture: &mut Fixture<'_>) {
-    fixture.admin.run("CREATE USER loader IDENTIFIED BY 'for-tests'; GRANT ALL ON *.* TO loader");
-    fixture.admin.run("CREATE PROCEDURE a.unlog() SET sql_log_bin = 0");
-    fixture
-        .admin
-        .run("CREATE FUNCTION a.put_one() RETURNS INT BEGIN INSERT INTO t () VALUES (); RETURN 1; END");
-    let mut cases = vec![
-        ("SET sql_log_bin = 0|SELECT put_one()", true, false),
-        ("SET sql_log_bin = 0|BEGIN|INSERT INTO t () VALUES ()|COMMIT", true, false),
-        ("SET sql_log_bin = 0|INSERT INTO missing VALUES ()", false, false),
-        ("SET sql_log_bin = 0|SELECT * FROM t|SHOW TABLES", false, false),
-        ("SET sql_log_bin = 0|SET sql_log_bin = 1|INSERT INTO t () VALUES ()", false, true),
-        ("SET sql_log_bin = 0|INSERT INTO t () VALUES ()", true, false),
-        ("SET @@SESSION.SQL_LOG_BIN = OFF|TRUNCATE t|SET sql_log_bin = 1", true, true),
-        ("SET sql_log_bin = 0; DELETE FROM t; SET sql_log_bin = 1", true, true),
-        ("CALL unlog()|INSERT INTO t () VALUES ()", true, false),
-    ];
-    if fixture.is_mariadb() {
-        cases.push((
-            "SET STATEMENT max_statement_time = 20, sql_log_bin = 0 FOR INSERT INTO t () VALUES ()",
-            true,
-            true,
-        ));
-        cases.push(("SET STATEMENT max_statement_time = 20 FOR INSERT INTO t () VALUES ()", false, true));
-    }
-    for (statements, is_reported, moves) in cases {
-        let mut client = connect(fixture.write_port, Login { user: "loader", ..USER }).unwrap();
-        for statement in statements.split('|') {
-            assert!(matches!(client.query(statement).error, None | Some(1146)), "{statement}");
-        }
-        let reported = std::mem::take(&mut *fixture.agents.unlogged_writes.lock().unwrap());
-        assert_eq!(reported.contains(&"loader".to_owned()), is_reported, "{statements}");
-        fixture.switch_over();
-        assert_eq!(client.query("DO 1").error.is_none(), moves, "{statements}");
     }
 }
 

@@ -76,8 +76,11 @@ async fn forward(
     let is_deaf = AtomicBool::new(false);
     let commands = async {
         let mut buffer = vec![0; 64 << 10];
+        let mut is_clients_session = None;
         while let length @ 1.. = from_client.read(&mut buffer).await? {
-            let health = *health.borrow();
+            // The port's own sessions lose nothing. Their handshake lacks the capability for multiple results.
+            let may_lose = *is_clients_session.get_or_insert(buffer[6] & 2 != 0);
+            let health = if may_lose { *health.borrow() } else { Health::Running };
             let spare = |count: u32| count.checked_sub(1);
             let is_hit = matches!(health, Health::Mute | Health::Deaf)
                 && loss.spared.fetch_update(Ordering::SeqCst, Ordering::SeqCst, spare).is_err();

@@ -1,5 +1,4 @@
-//! A load through the write port reaches every node. If it bypasses the binary log, as myloader does by default, the
-//! cluster reports it and keeps its primary.
+//! A load through the write port reaches every node. It cannot bypass the binary log, as myloader does by default.
 
 use super::load::Load;
 use super::stage::{LONG_DRAIN, NODES, Stage, check_success};
@@ -7,7 +6,6 @@ use anyhow::{Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
-use xenon_api::NodeStatus;
 use xenon_testkit::Flavor;
 use xenon_tests::HEALS;
 
@@ -26,12 +24,12 @@ async fn nightly_logged_loads_are_complete_on_mariadb() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_unlogged_load_blocks_switchovers_on_mysql() -> Result<()> {
+async fn nightly_default_load_is_refused_or_logged_on_mysql() -> Result<()> {
     Box::pin(load_without_binlog(Flavor::MySql)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nightly_unlogged_load_blocks_switchovers_on_mariadb() -> Result<()> {
+async fn nightly_default_load_is_refused_or_logged_on_mariadb() -> Result<()> {
     Box::pin(load_without_binlog(Flavor::MariaDb)).await
 }
 
@@ -78,25 +76,17 @@ async fn load_without_binlog(flavor: Flavor) -> Result<()> {
     empty_shop(&stage).await?;
     let primary = stage.primary();
 
-    check_success("the unlogged load", &run_myloader(&stage, primary + 1, &dump, &["-o"]).await?)?;
-    stage.story.wait_for_status(primary, "it reports unlogged writes", reports_unlogged_writes).await?;
-    let switchover = stage.request_switchover().await?;
-    ensure!(!switchover.status.success(), "the switchover abandoned the loaded rows");
+    // Some releases of myloader ignore the refusal, and then load with the binary log on.
+    if run_myloader(&stage, primary + 1, &dump, &["-o"]).await?.status.success() {
+        check_complete(&stage, &["app_shop".to_owned()]).await?;
+    }
+    check_success("the comparison", &stage.story.xenoncli(primary, &["cluster", "compare"]).await?)?;
 
     let repeated = run_myloader(&stage, primary + 2, &dump, &["-o", "--enable-binlog"]).await?;
     check_success("the logged load", &repeated)?;
     check_complete(&stage, &["app_shop".to_owned()]).await?;
-    check_success("the comparison", &stage.story.xenoncli(primary, &["cluster", "compare"]).await?)?;
-    stage
-        .story
-        .wait_for_status(primary, "the finding ends", |status| !reports_unlogged_writes(status))
-        .await?;
     stage.switch_over().await?;
     stage.end(&[]).await
-}
-
-fn reports_unlogged_writes(status: &NodeStatus) -> bool {
-    status.findings.iter().any(|finding| finding.code.name() == "unlogged-writes")
 }
 
 async fn create_shop(stage: &Stage) -> Result<()> {

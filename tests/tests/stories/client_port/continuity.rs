@@ -33,7 +33,7 @@ pub(crate) fn with_ports(mut options: Options) -> Options {
     options
 }
 
-async fn begin(cluster: LocalCluster) -> Result<(Story, usize)> {
+pub(super) async fn begin(cluster: LocalCluster) -> Result<(Story, usize)> {
     let (story, primary) = Story::quiet_on(cluster).await?;
     story.cluster.admin(primary).await?.run(TABLES, HEALS).await?;
     story.cluster.wait_for_replication(primary, HEALS).await?;
@@ -207,7 +207,7 @@ impl Held {
         self.0.is_finished()
     }
 
-    async fn result(self) -> Result<Result<()>> {
+    pub(super) async fn result(self) -> Result<Result<()>> {
         Ok(timeout(REBUILT, self.0).await.context("the COMMIT has no answer")??)
     }
 
