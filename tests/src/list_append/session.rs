@@ -1,7 +1,7 @@
 //! A session at a write port, which runs transactions and records exactly what it knows about each.
 
-use super::Shared;
 use super::history::{Mode, Outcome, Step, Transaction, Value};
+use super::{IMPATIENT, Shared};
 use mysql_async::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +9,8 @@ use xenon_testkit::Sql;
 
 /// The errors of a commit that promise that it had no effect: rolled back, no primary, read-only and offline.
 const REFUSALS: [u16; 4] = [1213, 3168, 1290, 3032];
+/// An impatient client cancels its statement after this, through a second connection, as drivers do.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(200);
 /// The port must carry these settings to each new primary.
 const SETTINGS: [&str; 2] =
     ["SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "SET innodb_lock_wait_timeout = 2"];
@@ -102,7 +104,22 @@ impl Session {
     }
 
     async fn send(&mut self, statement: &str) -> Result<Vec<String>, Error> {
-        self.sql.ask(statement, self.patience).await
+        let id = self.sql.id().filter(|_| self.patience == IMPATIENT);
+        let port = self.shared.ports.get(self.port).copied();
+        let cancel = async {
+            tokio::time::sleep(QUERY_TIMEOUT).await;
+            if let (Some(id), Some(port)) = (id, port)
+                && let Ok(mut other) = Sql::connect_to(port, &self.shared.account).await
+            {
+                // The session may have ended meanwhile.
+                let _ = other.run(&format!("KILL QUERY {id}"), IMPATIENT).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            answer = self.sql.ask(statement, self.patience) => answer,
+            never = cancel => never,
+        }
     }
 }
 

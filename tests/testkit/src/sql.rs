@@ -142,6 +142,11 @@ impl Sql {
         }
     }
 
+    /// Returns the connection id of the greeting, with which a driver cancels a statement.
+    pub fn id(&self) -> Option<u32> {
+        self.conn.as_ref().map(Conn::id)
+    }
+
     pub(crate) fn is_usable(&self) -> bool {
         self.conn.is_some()
     }

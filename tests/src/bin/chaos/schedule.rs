@@ -47,19 +47,31 @@ pub(crate) enum Scenario {
     CrashWhileCutOff,
     /// The primary is cut off, and then its agent and server are killed.
     HostCrashWhileCutOff,
+    /// The primary is cut off, and the sessions whose commits wait are killed.
+    KillsWhileCutOff,
+    /// The primary is cut off, and its server gets SIGTERM while commits wait and no replica is connected.
+    ShutdownWhileCutOff,
     /// All agents and servers are killed at once.
     CrashOfAll,
 }
 
 impl Scenario {
-    const ALL: [Self; 4] =
-        [Self::Partition, Self::CrashWhileCutOff, Self::HostCrashWhileCutOff, Self::CrashOfAll];
+    const ALL: [Self; 6] = [
+        Self::Partition,
+        Self::CrashWhileCutOff,
+        Self::HostCrashWhileCutOff,
+        Self::KillsWhileCutOff,
+        Self::ShutdownWhileCutOff,
+        Self::CrashOfAll,
+    ];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Partition => "partition of all nodes",
             Self::CrashWhileCutOff => "mysqld crash while cut off",
             Self::HostCrashWhileCutOff => "host crash while cut off",
+            Self::KillsWhileCutOff => "kills of waiting commits",
+            Self::ShutdownWhileCutOff => "shutdown with waiting commits",
             Self::CrashOfAll => "crash of all nodes",
         }
     }
@@ -202,6 +214,8 @@ impl Schedule {
             self.round_of(Scenario::Partition, Duration::from_millis(12_500)),
             self.round_of(Scenario::CrashWhileCutOff, Duration::from_secs(3)),
             self.round_of(Scenario::HostCrashWhileCutOff, Duration::from_secs(3)),
+            self.round_of(Scenario::KillsWhileCutOff, Duration::from_secs(2)),
+            self.round_of(Scenario::ShutdownWhileCutOff, Duration::from_secs(2)),
             self.round_of(Scenario::CrashOfAll, Duration::from_secs(1)),
         ]
     }
@@ -221,6 +235,9 @@ impl Schedule {
                 // The crash comes before or after the end of the lease.
                 let pause = Duration::from_millis(self.random.random_range(50..2_000));
                 vec![(Target::Primary, cut, Duration::ZERO), (Target::Primary, crash, pause)]
+            }
+            Scenario::KillsWhileCutOff | Scenario::ShutdownWhileCutOff => {
+                vec![(Target::Primary, cut, Duration::ZERO)]
             }
             Scenario::CrashOfAll => Vec::new(),
         };

@@ -45,6 +45,7 @@ impl Chaos<'_> {
         if round.scenario == Some(Scenario::CrashOfAll) {
             struck = self.cluster.crash_all_nodes()?;
         }
+        let interrupter = self.open_interrupter(round.scenario, leader).await;
         for (target, kind, pause) in &round.faults {
             // The schedule's own time, not a wait for anything.
             tokio::time::sleep(*pause).await;
@@ -61,7 +62,11 @@ impl Chaos<'_> {
             self.repairs.on_strike(*fault, round.scenario);
         }
         if let Some(scenario) = round.scenario {
-            self.tally.add(scenario.name().to_owned(), struck.len() >= round.faults.len());
+            let has_interrupted = match interrupter {
+                Some(sql) => self.interrupt_commits(scenario, leader, sql).await,
+                None => !matches!(scenario, Scenario::KillsWhileCutOff | Scenario::ShutdownWhileCutOff),
+            };
+            self.tally.add(scenario.name().to_owned(), has_interrupted && struck.len() >= round.faults.len());
         }
         Ok(struck)
     }

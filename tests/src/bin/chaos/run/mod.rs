@@ -3,6 +3,7 @@
 mod faults;
 mod operation;
 mod switchover;
+mod waiting_commits;
 
 use crate::excuse::Excuses;
 use crate::operations::{Operation, Operations};
