@@ -35,8 +35,6 @@ pub struct Summary {
     pub elections: u64,
     /// Transactions acknowledged to clients.
     pub acknowledged: u64,
-    /// Transactions that an external shutdown of mysqld acknowledged.
-    pub forced: u64,
     /// L9: the commits without a reply that were called committed, and those that were called lost.
     pub answers: [u64; 2],
     /// Primaries that an operator had to choose.
@@ -113,7 +111,6 @@ impl Summary {
             Ok(outcome) => {
                 self.elections += outcome.elections;
                 self.acknowledged += outcome.acknowledged;
-                self.forced += outcome.forced;
                 self.answers = [0, 1].map(|at| self.answers[at] + outcome.answers[at]);
                 self.decisions += outcome.decisions;
                 self.virtual_s += outcome.took_us / 1_000_000;
@@ -131,13 +128,12 @@ impl Summary {
     fn line(&self, took: Duration) -> String {
         let a_minute = self.runs as f64 * 60.0 / took.as_secs_f64().max(0.001);
         format!(
-            "{} seeds, {} failed; {a_minute:.0} seeds/min; {} elections, {} writes acknowledged ({} by forced shutdowns), \
+            "{} seeds, {} failed; {a_minute:.0} seeds/min; {} elections, {} writes acknowledged, \
              {} and {} commits in doubt called committed and lost, {} operator decisions, {} virtual hours, longest healing {:.1} s",
             self.runs,
             self.failures.len(),
             self.elections,
             self.acknowledged,
-            self.forced,
             self.answers[0],
             self.answers[1],
             self.decisions,

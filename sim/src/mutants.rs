@@ -7,6 +7,8 @@ use xenon_plan::{Planned, Step};
 pub(crate) enum Mutant {
     /// D2: semi-sync is switched off while clients still wait for their commits, as the Go tool does.
     SemiSyncOffBeforeTheDrain,
+    /// D2: the agent holds no idle readers, so a shutdown acknowledges waiting commits before the agent kills mysqld.
+    NoIdleReaders,
     /// L2: the server opens before its marker is acknowledged.
     OpenBeforeTheMarker,
     /// S3: relay logs are thrown away when a replica is pointed elsewhere.
@@ -69,8 +71,9 @@ pub(crate) enum Mutant {
 
 impl Mutant {
     /// All mutants except [`Mutant::FourthVoter`], which also disables an election rule.
-    pub(crate) const ALL: [Mutant; 29] = [
+    pub(crate) const ALL: [Mutant; 30] = [
         Mutant::SemiSyncOffBeforeTheDrain,
+        Mutant::NoIdleReaders,
         Mutant::OpenBeforeTheMarker,
         Mutant::DropRelayLogs,
         Mutant::NoSemiSync,
@@ -104,6 +107,7 @@ impl Mutant {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Mutant::SemiSyncOffBeforeTheDrain => "semi-sync-off-before-the-drain",
+            Mutant::NoIdleReaders => "no-idle-readers",
             Mutant::OpenBeforeTheMarker => "open-before-the-marker",
             Mutant::DropRelayLogs => "drop-relay-logs",
             Mutant::NoSemiSync => "no-semi-sync",

@@ -38,8 +38,6 @@ pub struct Outcome {
     pub elections: u64,
     /// Transactions acknowledged to clients.
     pub acknowledged: u64,
-    /// Transactions that an external shutdown of mysqld acknowledged. They are no violation (decision 6).
-    pub forced: u64,
     /// L9: the commits without a reply that a later leader has called committed, and those that it has called lost.
     pub answers: [u64; 2],
     /// Number of commands with which the operator has chosen a primary.
@@ -148,7 +146,6 @@ fn outcome_of(mut world: World) -> (Outcome, Coverage) {
         healing_us,
         elections: world.history.elections(),
         acknowledged: world.history.acknowledged_count(),
-        forced: world.history.forced,
         answers: world.history.outcomes.counts(),
         decisions: world.decisions,
         messages: world.messages,

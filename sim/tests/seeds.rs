@@ -142,6 +142,16 @@ const WAITING_COMMITS: &str = "seed 3 nodes 3 mariadb 1 length 15000
     8000 cut n1 n3 servers 5000
     9800 leader-lost";
 
+/// The primary is shut down after it has lost its replicas. Its agent is a little late, and its host does not return.
+const SHUTDOWN_WITHOUT_REPLICAS: &str = "seed 1 nodes 3 length 20000
+    7900 server-kill n2
+    7900 server-kill n3
+    7900 cut n1 n2 servers 5000
+    7900 cut n1 n3 servers 5000
+    8500 server-stop n1
+    8500 agent-hang n1 1000
+    9400 host-lost n1";
+
 /// A replica accepts no connections, and is then given the highest priority.
 const PREFERRED_AND_CLOSED: &str = "seed 1 nodes 3 length 40000
     8000 port-closed n2 40000
@@ -260,6 +270,7 @@ fn fixed_schedules_catch_rare_mutants() {
         ("offer-checked-logs-only", include_str!("../schedules/rescue-behind-a-rewound-tail.txt"), "I18"),
         ("answer-in-later-term", WAITING_COMMITS, "I18"),
         ("keep-own-flush", FLUSHED_SUCCESSORS, "I16"),
+        ("no-idle-readers", SHUTDOWN_WITHOUT_REPLICAS, "I2"),
         ("kill-hard", CUT_OFF, "I2"),
         ("site-majority-first", SITE_SWITCHOVER, "G2"),
         ("wait-during-site-move", MOVE_OF_TWO_VOTERS, "G3"),

@@ -14,6 +14,9 @@ const WAITS: Duration = Duration::from_secs(20);
 const WRITTEN: Duration = Duration::from_secs(10);
 /// Matches sessions whose commit is logged but has not returned.
 const IS_WAITING: &str = "state LIKE 'Waiting for semi-sync ACK%' OR state = 'waiting for handler commit'";
+/// Selects the IDs of the connections with which the agent keeps a shutdown from releasing commits (D2).
+pub const IDLE_READERS: &str = "SELECT ID FROM information_schema.PROCESSLIST \
+     WHERE COMMAND = 'Binlog Dump' AND IS_USED_LOCK(CONCAT('xenon_idle_reader_', ID)) = ID";
 
 /// The way in which mysqld is terminated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +25,7 @@ pub enum End {
     Killed,
     /// SIGKILL for both the agent and mysqld. The agent is restarted afterwards.
     HostLost,
-    /// SIGTERM, then SIGKILL after this delay. The shutdown returns success to waiting commits.
+    /// SIGTERM, then SIGKILL after this delay. Without the agent, the shutdown returns success to waiting commits.
     InterruptedShutdown(Duration),
     /// An interrupted shutdown while the agent is down.
     InterruptedShutdownWithoutAgent(Duration),
@@ -95,19 +98,21 @@ impl Story {
             wait_on_session(&mut admin, &what, async |admin| Ok(written(admin).await? != before)).await?;
         }
         if !matches!(end, End::Killed | End::HostLost) {
-            // A shutdown releases waiting commits only when no replica is connected.
-            let sql = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = \
-                       'Rpl_semi_sync_source_clients'";
-            let until = Instant::now() + WRITTEN;
-            while admin.row::<(String,)>(sql, STATEMENT).await?.0 != "0" {
-                ensure!(Instant::now() < until, "replicas that have left are still counted");
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
+            wait_without_replicas(&mut admin).await?;
         }
         let mysqld = self.cluster.mysqld(leader)?;
         let alone = matches!(end, End::InterruptedShutdownWithoutAgent(_) | End::HostLost);
         if alone {
             self.cluster.kill_agent(leader)?;
+        }
+        if matches!(end, End::InterruptedShutdownWithoutAgent(_)) {
+            // The server would notice the end of the agent's readers only at its next commit.
+            for id in admin.rows::<u64>(IDLE_READERS, STATEMENT).await? {
+                admin.run(&format!("KILL {id}"), STATEMENT).await?;
+            }
+            let are_gone =
+                async |admin: &mut Sql| Ok(admin.rows::<u64>(IDLE_READERS, STATEMENT).await?.is_empty());
+            wait_on_session(&mut admin, "the idle readers have ended", are_gone).await?;
         }
         let at = match end {
             End::Killed | End::HostLost => strike(mysqld, Signal::KILL)?,
@@ -177,6 +182,17 @@ impl Story {
         let well = async || self.cluster.status(node).await.ok()?.warnings.is_empty().then_some(());
         self.cluster.wait_until(bound, &what, well).await.map(drop)
     }
+}
+
+/// A shutdown releases waiting commits only when no replica is connected.
+async fn wait_without_replicas(admin: &mut Sql) -> Result<()> {
+    let sql = "SELECT variable_value FROM performance_schema.global_status WHERE variable_name = \
+               'Rpl_semi_sync_source_clients'";
+    wait_on_session(admin, "replicas that have left are no longer counted", async |admin| {
+        let own = admin.rows::<u64>(IDLE_READERS, STATEMENT).await?.len();
+        Ok(admin.row::<(String,)>(sql, STATEMENT).await?.0 == own.to_string())
+    })
+    .await
 }
 
 async fn wait_on_session(

@@ -8,6 +8,7 @@ use xenon_plan::adoption::{LogPosition, ServerChange};
 use xenon_plan::readers::{LogSession, Reader};
 
 use crate::control::password_matches;
+use crate::idle_readers::is_idle_reader;
 use crate::link::{named, text, until};
 use crate::literal::quoted;
 use crate::mariadb::log_readers::split_client;
@@ -38,12 +39,15 @@ impl MysqlClient {
         if !identified.is_empty() {
             return Ok(identified);
         }
-        let sql = "SELECT USER, HOST FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'";
+        let sql = format!(
+            "SELECT USER, HOST FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%' AND NOT {}",
+            is_idle_reader("ID")
+        );
         let session_of = |row| {
             let (host, _) = split_client(&text(row, 1)?);
             Some(LogSession { reader: Reader { user: text(row, 0)?, host }, server_uuid: None })
         };
-        let rows = self.query("listing the readers of the binary log", sql, deadline).await?;
+        let rows = self.query("listing the readers of the binary log", &sql, deadline).await?;
         Ok(rows.iter().filter_map(session_of).collect())
     }
 

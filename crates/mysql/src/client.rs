@@ -14,6 +14,7 @@ use xenon_plan::observation::ServerState;
 use crate::abandoned::{Abandoned, kill_predecessors};
 use crate::admin_interface::AdminInterface;
 use crate::control::{KnownPasswords, PausedChannels, PausedScheduler};
+use crate::idle_readers::HeldReaders;
 use crate::link::{Link, Login, Purpose, Rows, Transport, until};
 use crate::mariadb::MariaDbCache;
 use crate::{Control, MysqlClientOptions, Passwords, PeerTls, Secret, observe};
@@ -73,6 +74,7 @@ struct Inner {
     paused_channels: PausedChannels,
     paused_scheduler: PausedScheduler,
     mariadb_cache: Arc<MariaDbCache>,
+    idle_readers: HeldReaders,
     observers: Pool,
     /// Occasional queries, such as scans of all tables, which must not delay observations.
     occasional: Pool,
@@ -163,6 +165,7 @@ impl MysqlClient {
                 paused_channels: PausedChannels::default(),
                 paused_scheduler: PausedScheduler::default(),
                 mariadb_cache: Arc::default(),
+                idle_readers: HeldReaders::default(),
                 observers: Pool::new(OBSERVERS, 1),
                 occasional: Pool::new(OCCASIONAL, 0),
                 probes: Pool::new(PROBES, IDLE_PROBES),
@@ -527,6 +530,10 @@ impl MysqlClient {
 
     pub(crate) fn admin_interface(&self) -> Option<AdminInterface> {
         self.inner.admin.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn idle_readers(&self) -> &HeldReaders {
+        &self.inner.idle_readers
     }
 
     pub(crate) fn known_passwords(&self) -> &KnownPasswords {

@@ -15,7 +15,7 @@ use xenon_plan::observation::{
 
 use crate::link::{Link, Rows, named, redacted, text};
 use crate::semi_sync_replicas::under_way;
-use crate::{heartbeats, lag, mariadb};
+use crate::{heartbeats, idle_readers, lag, mariadb};
 
 pub(crate) const WHAT: &str = "observing mysqld";
 
@@ -47,6 +47,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
 
 async fn observe_mysql(link: &mut Link, short: bool, until: Instant) -> Result<ServerState, SqlError> {
     let (dialect, known) = (link.dialect(), std::mem::take(&mut link.semi_sync_variables));
+    let own_readers = idle_readers::sessions(link);
     let sets = match link.query(WHAT, statements(&dialect, &known, short), until).await {
         // A plugin was unloaded since.
         Err(error) if !known.is_empty() && error.is_code(UNKNOWN_VARIABLE) => {
@@ -57,6 +58,10 @@ async fn observe_mysql(link: &mut Link, short: bool, until: Instant) -> Result<S
     link.semi_sync_variables = semi_sync_names(sets.get(SEMI_SYNC_VARIABLES));
     let replica_status = sets.first().and_then(|rows| rows.first()).cloned();
     let mut state = decode(sets)?;
+    if let Some(source) = &mut state.semi_sync_source {
+        let own = idle_readers::count_connected(link, &own_readers, until).await?;
+        source.clients = source.clients.saturating_sub(own);
+    }
     if !short && let (Some(replication), Some(row)) = (&mut state.replication, &replica_status) {
         replication.heartbeats = heartbeats::of_mysql(link, replication, row, until).await?;
     }
@@ -153,6 +158,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         gtid_domain: 0,
         waits_for_one: false,
         kill_can_tear_binlog: false,
+        shutdown_releases_commits: true,
         unacknowledged_commits: 0,
         dump_thread_stuck: false,
         unacknowledged_marker: None,

@@ -9,6 +9,7 @@ use xenon_plan::primary_tasks::{Channel, EVENTS_MAX, EventState, ScheduledEvent,
 use xenon_plan::readers::{LogSession, Reader};
 
 use crate::MysqlClient;
+use crate::idle_readers::is_idle_reader;
 use crate::link::{Purpose, named, text, until};
 use crate::literal::{identifier, quoted};
 use crate::mariadb::log_readers;
@@ -27,7 +28,7 @@ const OTHERS: &str = "SELECT CHANNEL_NAME, HOST, PORT, r.SERVICE_STATE = 'ON' AN
      SELECT DISTINCT t.PROCESSLIST_USER, t.PROCESSLIST_HOST, CONVERT(u.VARIABLE_VALUE USING utf8mb4) \
      FROM performance_schema.threads t LEFT JOIN performance_schema.user_variables_by_thread u \
      ON u.THREAD_ID = t.THREAD_ID AND u.VARIABLE_NAME IN ('replica_uuid', 'slave_uuid') \
-     WHERE t.PROCESSLIST_COMMAND LIKE 'Binlog Dump%' LIMIT 1000";
+     WHERE t.PROCESSLIST_COMMAND LIKE 'Binlog Dump%'";
 
 impl MysqlClient {
     /// Lists the server's scheduled events, external channels and binlog readers.
@@ -40,7 +41,7 @@ impl MysqlClient {
             is_mariadb = dialect.is_mariadb();
             let others = match is_mariadb {
                 true => format!("SHOW ALL SLAVES STATUS; {}", log_readers::READERS),
-                false => OTHERS.to_owned(),
+                false => format!("{OTHERS} AND NOT {} LIMIT 1000", is_idle_reader("t.PROCESSLIST_ID")),
             };
             let scheduler = self.paused_scheduler().query(dialect);
             format!("{EVENTS} LIMIT {EVENTS_MAX}; {scheduler}; {others}")

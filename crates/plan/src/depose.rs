@@ -34,8 +34,8 @@ pub(crate) fn plan<'a>(reason: &str, seen: &'a Seen, plan: &mut Plan) -> Option<
     }
     if seen.health == Verdict::Dying {
         if may_be_open(seen) {
-            // A clean shutdown reports waiting commits as successful when too few replicas are connected (seen on
-            // 9.7.4). That loses data just as disabling semi-sync would (D2).
+            // A clean shutdown reports waiting commits as successful once it has ended the idle readers. That
+            // loses data just as disabling semi-sync would (D2).
             plan.push(
                 Step::KillMysqld,
                 format!(

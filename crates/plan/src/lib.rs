@@ -31,6 +31,7 @@ pub mod founding;
 mod freeze;
 pub mod health;
 mod host_error;
+mod idle_readers;
 pub mod import;
 mod locks;
 mod logins;
@@ -84,6 +85,7 @@ pub use fitness::{UnsafeSetting, cannot_apply, dangers, lacks_rows, logs_stateme
 pub use follow::{is_ahead_of_source, lacks_purged, relay_logs_block_following};
 pub use freeze::{NotFreezable, freezable};
 pub use host_error::HostError;
+pub use idle_readers::IdleReaders;
 pub use locks::{BlockerWatch, BlockingSession, LockWait, global_lock_warning};
 pub use logins::Logins;
 pub use non_members::{

@@ -58,6 +58,8 @@ pub struct ServerState {
     /// A killed session that waits for disk space abandons its half-written binlog event, and later events follow it
     /// (MariaDB, seen on 10.11). MySQL aborts instead.
     pub kill_can_tear_binlog: bool,
+    /// A clean shutdown reports success for commits that wait for a replica (MySQL).
+    pub shutdown_releases_commits: bool,
     /// MariaDB: the number of commits that ended without an acknowledgement (`Rpl_semi_sync_master_no_tx`).
     pub unacknowledged_commits: u64,
     /// MariaDB: no semi-sync replica is connected, and one cannot reconnect because its old dump thread never exits.
@@ -294,7 +296,7 @@ pub struct SemiSyncSource {
     pub after_sync: bool,
     /// `..._wait_no_replica` is on: it waits even with no replica connected.
     pub wait_no_replica: bool,
-    /// Replicas connected that acknowledge.
+    /// Replicas connected that acknowledge, without the agent's idle readers (D2).
     pub clients: u32,
     /// Sessions that wait for an acknowledgement now.
     pub waiting_sessions: u32,

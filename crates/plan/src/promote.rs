@@ -3,6 +3,7 @@
 use crate::Opening;
 use crate::commit_groups::go_offline_if_stranded;
 use crate::health::Verdict;
+use crate::idle_readers::strict_wait;
 use crate::observation::{ReceiverState, SemiSyncSource, ServerState};
 use crate::role::{Address, BinlogReset, Process, Seen, Variables};
 use crate::step::{Plan, Step, brief};
@@ -62,11 +63,19 @@ pub(crate) struct Handover {
 }
 
 pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, seen: &Seen, plan: &mut Plan) {
-    // A server that is going down takes no statements; the leader hands over (L6).
-    if seen.process != Process::Running || seen.health == Verdict::Dying {
+    if seen.process != Process::Running {
         return;
     }
     let Some(server) = &seen.server else { return };
+    // A server that is going down takes no statements; the leader hands over (L6), except in a pause (T4).
+    if seen.health == Verdict::Dying {
+        let lacks_replicas = server.semi_sync_source.is_some_and(|it| it.clients < strict_wait(&it));
+        if server.shutdown_releases_commits && server.is_writable() && lacks_replicas {
+            let why = "it shuts down without its replicas, which would acknowledge its waiting commits";
+            plan.push(Step::KillMysqld, why);
+        }
+        return;
+    }
     if handover.closed {
         if !server.super_read_only {
             plan.push(Step::CloseWrites, "a handover is under way");

@@ -13,6 +13,7 @@ mod follow;
 mod formation;
 mod freeze;
 mod health;
+mod idle_readers;
 mod invalid;
 mod model;
 mod non_members;

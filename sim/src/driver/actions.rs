@@ -33,6 +33,7 @@ impl World {
             Action::Answer { caller, reply } => self.on_answer(caller, Some(reply)),
             Action::Log { text, .. } | Action::Warn(text) => self.log_event(at, "log", || text),
             Action::Throttle(step) => self.throttle(at, step),
+            Action::HoldIdleReaders(wanted) => self.hold_idle_readers(at, wanted.count),
             Action::Observe => self.request_observation(at),
             Action::Operate { id, op, clear } => self.operate(at, id, *op, clear),
             Action::AbortOperation => self.abandon(at),

@@ -59,6 +59,7 @@ impl World {
     /// Removes the agent. Its pending statements may still take effect until the next agent kills them.
     pub(crate) fn drop_agent(&mut self, at: usize) {
         self.abandon(at);
+        self.hold_idle_readers(at, 0);
         if let Some(agent) = self.nodes[at].agent.take() {
             let is_noted =
                 !agent.unwritten.contains_key(&StateFile::ScheduledSwitchover) && agent.saving.is_none();

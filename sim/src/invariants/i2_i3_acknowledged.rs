@@ -46,10 +46,6 @@ impl World {
 
     /// Checks a commit that is being acknowledged to a client.
     pub(crate) fn check_ok(&mut self, at: usize, tx: &Tx) {
-        if self.history.forced_shutdown {
-            self.history.forced += 1;
-            return;
-        }
         self.check_source_is_closed(at, tx);
         self.history.acknowledged.entry(tx.term).or_default().insert(tx.gtid);
         let lacking = self

@@ -75,10 +75,6 @@ pub(crate) struct History {
     two_holders: Option<Us>,
     /// For each node with a needless throttle: when it was first and last seen.
     needless_throttles: BTreeMap<usize, (Us, Us)>,
-    /// A clean shutdown is acknowledging waiting commits now.
-    pub(crate) forced_shutdown: bool,
-    /// The number of commits acknowledged that way, which is a known limit (decision 6).
-    pub(crate) forced: u64,
     /// The hosts that a fencing command has powered off, in order.
     pub(crate) fenced: Vec<usize>,
     /// G4: the plan of a promotion has named a replica, and no client has written since.

@@ -71,6 +71,7 @@ impl World {
         server.number += 1;
         server.hung = false;
         server.closing = Closing::No;
+        server.idle_readers = Default::default();
         (server.pooled, server.is_full) = (None, false);
         let waiting = std::mem::take(&mut server.waiting);
         server.receiver = ReceiverState::Stopped;
@@ -133,6 +134,7 @@ impl World {
         }
         server.process = Process::Ending;
         server.shutdown_had_begun = true;
+        server.dumps_end_at = self.now + 8 * SECOND;
         let process = server.number;
         self.log_event(at, "mysqld", || "begins to shut down in order".to_owned());
         // A shutdown first closes all sessions, including the agent's monitoring session.
@@ -142,8 +144,8 @@ impl World {
         self.enqueue(end, Event::ShutdownEnds { at, process });
     }
 
-    /// A MySQL shutdown acknowledges waiting commits if too few replicas are connected (seen on 9.7.4). MariaDB closes
-    /// their sessions without a reply.
+    /// A MySQL shutdown acknowledges waiting commits when too few semi-sync connections are left (seen on 9.7.4). MariaDB
+    /// closes their sessions without a reply.
     pub(crate) fn on_shutdown_releases(&mut self, at: usize, process: u64) {
         let server = &self.nodes[at].mysqld;
         if server.number != process || server.process != Process::Ending {
@@ -152,14 +154,13 @@ impl World {
         if server.hung {
             return self.enqueue(20 * MS, Event::ShutdownReleases { at, process });
         }
-        let too_few = self.semi_sync_clients(at) < self.nodes[at].mysqld.wait_for;
-        let server = &self.nodes[at].mysqld;
+        let too_few = self.lacks_semi_sync_clients(at) || self.now >= server.dumps_end_at;
+        if !too_few && server.shutdown_would_release() {
+            return self.enqueue(20 * MS, Event::ShutdownReleases { at, process });
+        }
         if !server.is_mariadb && too_few || !server.source_on {
-            // Decision 6: an absent agent cannot prevent this, so it is not a violation.
-            self.history.forced_shutdown = true;
             let until = self.nodes[at].mysqld.binlog.len();
             self.commit_until(at, until);
-            self.history.forced_shutdown = false;
         }
         self.kill_sessions(at);
     }
@@ -169,7 +170,7 @@ impl World {
         if server.number != process {
             return;
         }
-        if server.hung {
+        if server.hung || server.shutdown_would_release() && self.now < server.dumps_end_at + 100 * MS {
             return self.enqueue(20 * MS, Event::ShutdownEnds { at, process });
         }
         self.end_server(at, "shut down in order");

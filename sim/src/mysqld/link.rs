@@ -245,7 +245,7 @@ impl World {
         if !self.nodes[at].mysqld.only_while_connected || !self.nodes[at].mysqld.source_on {
             return;
         }
-        let too_few = self.semi_sync_clients(at) < self.nodes[at].mysqld.wait_for;
+        let too_few = self.lacks_semi_sync_clients(at);
         if too_few && !self.nodes[at].mysqld.fell_back_to_async {
             self.nodes[at].mysqld.fell_back_to_async = true;
             self.log_event(at, "mysqld", || "commits go on without a replica".to_owned());

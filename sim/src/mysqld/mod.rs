@@ -1,6 +1,7 @@
 //! A simulated mysqld with the behaviour that matters to the protocol. sim/README.md lists the omissions.
 
 pub(crate) mod commit;
+pub(crate) mod idle_readers;
 pub(crate) mod lifecycle;
 pub(crate) mod link;
 pub(crate) mod mariadb;
@@ -180,6 +181,9 @@ pub(crate) struct Mysqld {
     pub(crate) commits_held_until: Us,
     /// The size of the rows that the receiver has read.
     pub(crate) received_bytes: u64,
+    pub(crate) idle_readers: idle_readers::IdleReaders,
+    /// A shutdown ends the semi-sync connections at this time, even if commits still wait.
+    pub(crate) dumps_end_at: Us,
     /// The agent has replaced the server's default semi-sync settings.
     pub(crate) source_is_set_up: bool,
     /// How much of the binlog each replica has acknowledged.
@@ -311,6 +315,8 @@ impl Mysqld {
             term: 0,
             marker: None,
             shutdown_had_begun: false,
+            idle_readers: Default::default(),
+            dumps_end_at: 0,
         }
     }
 

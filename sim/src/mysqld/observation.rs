@@ -57,6 +57,7 @@ impl World {
                 binlog: true,
                 redo: if self.nodes[at].relaxed { RedoSync::Written } else { RedoSync::Synced },
             },
+            shutdown_releases_commits: !server.is_mariadb,
             has_damaged_position_table: false,
             undecided_xa: Default::default(),
             unchecked_xa: Default::default(),

@@ -53,7 +53,7 @@ impl World {
             F::RenameHost { node, for_ms } => self.rename_host(node, for_ms),
             F::RollBack { node, .. } => self.take_snapshot(node),
             F::ResetBinlog { node } => self.reset_binlog(node),
-            F::ServerStop { node } => self.shut_server_down(node),
+            F::ServerStop { node } => self.stop_server_externally(node),
             F::ServerSlow { node, for_ms } => {
                 self.disturb(node, for_ms);
                 self.nodes[node].mysqld.slow = true;

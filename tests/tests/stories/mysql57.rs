@@ -37,7 +37,7 @@ async fn lead_from(story: &Story, target: usize, connection_type: &str) -> Resul
     }
     let is_connected = async || {
         cluster.followed_by(2).await.filter(|leader| *leader == target)?;
-        let sql = "SELECT CONNECTION_TYPE FROM performance_schema.threads WHERE PROCESSLIST_COMMAND LIKE 'Binlog Dump%'";
+        let sql = "SELECT CONNECTION_TYPE FROM performance_schema.threads WHERE PROCESSLIST_COMMAND = 'Binlog Dump GTID'";
         let types: Vec<String> = cluster.admin(target).await.ok()?.rows(sql, HEALS).await.ok()?;
         (types == [connection_type; 2]).then_some(())
     };

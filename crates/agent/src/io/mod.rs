@@ -16,6 +16,7 @@ mod disks;
 pub(crate) mod drain;
 pub(crate) mod duties;
 pub(crate) mod host;
+mod idle_readers;
 pub(crate) mod installation;
 mod log_rotation;
 mod losses;
@@ -78,6 +79,7 @@ pub(crate) struct Io {
     drain: Option<AbortHandle>,
     /// Ends the current purge after its running statement.
     is_purge_stopped: Arc<AtomicBool>,
+    idle_readers: tokio::sync::watch::Sender<xenon_plan::IdleReaders>,
     disks: Disks,
     hook: Option<hooks::Running>,
     fencer: Fencer,
@@ -107,6 +109,7 @@ impl Io {
             operation: None,
             drain: None,
             is_purge_stopped: Arc::default(),
+            idle_readers: idle_readers::spawn(context.mysql_client.clone()),
             disks: Disks::default(),
             hook: None,
             fencer: Fencer::default(),
@@ -127,6 +130,7 @@ impl Io {
                 tokio::spawn(agents::tell_leader(context, leader, follow_up));
             }
             Action::Throttle(step) => drop(tokio::spawn(throttle::run(context, step))),
+            Action::HoldIdleReaders(wanted) => drop(self.idle_readers.send_replace(wanted)),
             Action::Observe => self.observe.notify_one(),
             Action::Operate { id, op, clear } => {
                 let task = tokio::spawn(operation::run(id, *op, clear, context));

@@ -43,6 +43,7 @@ pub use replication::{Applied, Frozen, Stopped};
 pub use rescue::RescueFiles;
 pub use scheduler::PausedScheduler;
 pub use semi_sync::SEMI_SYNC_TIMEOUT_MS;
+pub(crate) use semi_sync::await_replicas;
 pub use sessions::Ended;
 
 /// Exclusive permission to change the server.

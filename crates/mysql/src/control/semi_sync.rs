@@ -8,7 +8,7 @@ use xenon_plan::SqlError;
 
 use super::{Control, ReadOnlyOutcome};
 use crate::link::{Link, Rows, text, until};
-use crate::observe;
+use crate::{idle_readers, observe};
 
 /// An effectively infinite acknowledgement timeout. The server's maximum would overflow when added to the current time.
 pub const SEMI_SYNC_TIMEOUT_MS: u64 = 1_000_000_000_000_000_000;
@@ -121,23 +121,7 @@ impl Control {
 
     /// Waits until `count` semi-sync replicas are connected or the timeout expires. Returns the number connected.
     pub async fn await_semi_sync_replicas(&mut self, count: u32, longest: Duration) -> Result<u32, SqlError> {
-        let what = "waiting for replicas";
-        let began = Instant::now();
-        let until = until(longest);
-        let link = self.link()?;
-        loop {
-            // The name depends on which plugin is loaded.
-            let sql = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_%\\_clients'";
-            let sets = link.query(what, sql, until + CLOSE_GRACE).await?;
-            let connected = sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 1));
-            let connected = connected.and_then(|count| count.parse().ok()).unwrap_or(0);
-            let interval =
-                (began.elapsed() / 32).clamp(CLIENTS_CHECK_INTERVAL_MIN, CLIENTS_CHECK_INTERVAL_MAX);
-            if connected >= count || Instant::now() + interval >= until {
-                return Ok(connected);
-            }
-            sleep(interval).await;
-        }
+        await_replicas(self.link()?, count, longest).await
     }
 
     /// Disables source-side semi-sync, which takes about 0.8 s. Fails without `super_read_only`, because waiting
@@ -254,5 +238,27 @@ impl Control {
             )),
             outcome => outcome,
         }
+    }
+}
+
+/// Waits as [`Control::await_semi_sync_replicas`] does, on any connection.
+pub(crate) async fn await_replicas(link: &mut Link, count: u32, longest: Duration) -> Result<u32, SqlError> {
+    let what = "waiting for replicas";
+    let began = Instant::now();
+    let until = until(longest);
+    loop {
+        let own_readers = idle_readers::sessions(link);
+        // The name depends on which plugin is loaded.
+        let sql = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_%\\_clients'";
+        let sets = link.query(what, sql, until + CLOSE_GRACE).await?;
+        let clients = sets.first().and_then(|rows| rows.first()).and_then(|row| text(row, 1));
+        let clients: u32 = clients.and_then(|count| count.parse().ok()).unwrap_or(0);
+        let own = idle_readers::count_connected(link, &own_readers, until + CLOSE_GRACE).await?;
+        let connected = clients.saturating_sub(own);
+        let interval = (began.elapsed() / 32).clamp(CLIENTS_CHECK_INTERVAL_MIN, CLIENTS_CHECK_INTERVAL_MAX);
+        if connected >= count || Instant::now() + interval >= until {
+            return Ok(connected);
+        }
+        sleep(interval).await;
     }
 }

@@ -4,21 +4,26 @@
 //! that: a second commit group waits behind the first with the binary log locked, so nothing more is written. But the
 //! server counts the position at which a semi-sync reader starts as acknowledged (seen on 10.11).
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use mysql_async::Opts;
+use tokio::time::{Instant, timeout_at};
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::last_of_domains;
 use xenon_plan::SqlError;
 
-use super::dump_request::DumpRequest;
 use super::observe::position;
 use super::writes::NO_OP_PREFIX;
 use crate::control::Control;
+use crate::dump_session::{Dump, DumpSession};
 use crate::link::{text, until};
 
 const WHAT: &str = "acknowledging commits that the voters have";
+const SESSION: &str = "SET @rpl_semi_sync_slave = 1, @mariadb_slave_capability = 4, @master_binlog_checksum = @@global.binlog_checksum";
+/// The flag that ends the dump at the end of the log.
+const DUMP_NON_BLOCK: u16 = 1;
 
 impl Control {
     /// Releases the waiting commits if `held` has the last logged transaction of every domain.
@@ -55,8 +60,10 @@ impl Control {
         }
         let socket = data_dir.join(self.read_global("socket", until).await?);
         let login = self.link()?.options().ok_or_else(|| SqlError::lost(WHAT, "the connection is closed"))?;
-        let request = DumpRequest { login, socket, file, offset };
-        request.send(until).await.map_err(|error| SqlError::unsupported(WHAT, error.to_string()))?;
+        let dump = Dump { file: &file, offset, flags: DUMP_NON_BLOCK, server_id: 0 };
+        let sent = timeout_at(until, request_and_hang_up(&login, &socket, dump)).await;
+        sent.unwrap_or_else(|late| Err(late.into()))
+            .map_err(|error| SqlError::unsupported(WHAT, error.to_string()))?;
         Ok(true)
     }
 
@@ -65,6 +72,16 @@ impl Control {
         let value = sets.iter().flatten().find_map(|row| text(row, 0));
         value.ok_or_else(|| SqlError::decode(WHAT, format!("{name} has no value")))
     }
+}
+
+/// Returns when the server has begun the dump.
+async fn request_and_hang_up(login: &Opts, socket: &Path, dump: Dump<'_>) -> io::Result<()> {
+    let mut session = DumpSession::open(login, socket).await?;
+    session.run(SESSION).await?;
+    session.request(dump).await?;
+    // A dump thread ends, and flushes its output, only after an event on a semi-sync socket. This is such an event.
+    session.stop_writing().await?;
+    session.read().await.map(drop)
 }
 
 /// Returns the name and length of the last binary log file.

@@ -18,7 +18,6 @@ mod cache;
 pub(crate) mod copy_position;
 mod data_dir_id;
 pub(crate) mod definers;
-mod dump_request;
 pub(crate) mod gtid_waits;
 pub(crate) mod locks;
 pub(crate) mod log_readers;

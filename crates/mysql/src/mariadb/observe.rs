@@ -108,6 +108,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         has_ordered_gtids: true,
         waits_for_one: true,
         kill_can_tear_binlog: true,
+        shutdown_releases_commits: false,
         dump_thread_stuck: false,
         unacknowledged_commits: status
             .get("rpl_semi_sync_source_no_tx")

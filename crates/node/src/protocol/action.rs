@@ -83,6 +83,8 @@ pub enum Action {
     Observe,
     /// Run a step of flow control, and report [`Input::Throttled`](crate::Input::Throttled).
     Throttle(crate::ThrottleStep),
+    /// D2: keep these idle readers connected to the server, and end all others.
+    HoldIdleReaders(xenon_plan::IdleReaders),
     /// Run an operation at the server; the one under way was abandoned before.
     Operate {
         /// The operation's number.

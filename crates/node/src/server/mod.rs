@@ -18,7 +18,7 @@
 //! | Saved state | `history` of mysqld's runs, its `position`, the paths of its `logs`, the owner of an `until` condition |
 //! | Divergent data | `harmless`, `binlog_reset`, `rejection`, `repair` |
 //! | Serving other members | `tail` sends transactions to a candidate; `donor` and `clone_deadlock` protect copies |
-//! | Periodic remedies | `connections`, `locks`, `marker_wait`, `non_members`, `space_waiters`, `startup` |
+//! | Periodic remedies | `connections`, `idle_readers`, `locks`, `marker_wait`, `non_members`, `space_waiters`, `startup` |
 //! | Warnings | `warnings` collects them; `found_writable`, `stall` and `tmpdir` only warn |
 
 mod backlog;
@@ -34,6 +34,7 @@ mod hand_over;
 pub(crate) mod harmless;
 pub(crate) mod history;
 mod host_names;
+mod idle_readers;
 pub(crate) mod local;
 pub(crate) mod locks;
 pub(crate) mod logins;
@@ -103,6 +104,8 @@ pub(crate) struct Server {
     found_writable: FoundWritable,
     startup: Startup,
     non_members: NonMemberWatch,
+    /// The last order for idle readers.
+    idle_readers: Option<xenon_plan::IdleReaders>,
     connections: ConnectionWatch,
     locks: LockWatch,
     pub(crate) logins: logins::LoginWatch,
@@ -142,6 +145,7 @@ impl Server {
             found_writable: FoundWritable::default(),
             startup: Startup::new(now),
             non_members: NonMemberWatch::default(),
+            idle_readers: None,
             connections: ConnectionWatch::default(),
             locks: LockWatch::default(),
             logins: logins::LoginWatch::default(),
@@ -164,6 +168,7 @@ impl Server {
 
     /// Runs the periodic queries that are due. Called in every turn, after planning.
     pub(crate) fn run_due_queries(&mut self, cx: &ServerContext, out: &mut Out) {
+        self.order_idle_readers(out);
         self.connections.check(cx, &self.local, &self.history, out);
         self.logins.check(cx, &self.local, out, self.replication_watch.is_silent());
         self.clone_watch.check(cx.now, &self.local, out);

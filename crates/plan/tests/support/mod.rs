@@ -76,6 +76,7 @@ pub(crate) fn fresh_server() -> ServerState {
         gtid_domain: 0,
         waits_for_one: false,
         kill_can_tear_binlog: false,
+        shutdown_releases_commits: true,
         unacknowledged_commits: 0,
         dump_thread_stuck: false,
         unacknowledged_marker: None,
