@@ -57,7 +57,7 @@ pub(crate) async fn measure(page: &mut Page, switchovers: u32, options: &Options
         "Transactions through the client port",
         &format!(
             "`{WORKLOAD}`, without TLS.\n\
-             HAProxy runs [the sample configuration](../samples/haproxy.cfg). Throughput is measured in {ROUNDS} alternating rounds of {} s \
+             HAProxy forwards straight to the primary's server. Throughput is measured in {ROUNDS} alternating rounds of {} s \
              for each route.",
             ROUND.as_secs(),
         ),
@@ -119,8 +119,10 @@ fn sample_haproxy(cluster: &LocalCluster) -> Result<Proxy> {
     };
     replace("bind :3307", &format!("bind 127.0.0.1:{port}"))?;
     replace("port 6060", &format!("port {}", http.rsplit_once(':').context("host and port")?.1))?;
+    // The comparison is with HAProxy in place of the client port, not in front of it.
+    replace("GET /ready", "GET /primary")?;
     for node in 0..3 {
-        replace(&format!("192.168.0.{}:3306", 11 + node), &server(cluster, node)?)?;
+        replace(&format!("192.168.0.{}:6446", 11 + node), &server(cluster, node)?)?;
     }
     start_haproxy(cluster.dir(), &config, port)?.context("HAProxy is not installed (scripts/setup bench)")
 }

@@ -1,17 +1,9 @@
--- For ProxySQL's admin interface: it finds the primary, since the agents keep every other server read_only. NOT TESTED.
--- Do not check super_read_only: MariaDB lacks it, and on MySQL it goes off before the new primary takes writes.
--- Put your addresses in. Its monitor account needs REPLICATION CLIENT.
+-- For ProxySQL's admin interface: hostgroup 10 leads to the primary, and 20 to replicas. NOT TESTED.
+-- Put your addresses in. The agents' client ports find the right server, so do not list these hostgroups in
+-- mysql_replication_hostgroups.
 
-INSERT INTO mysql_replication_hostgroups (writer_hostgroup, reader_hostgroup, check_type) VALUES (10, 20, 'read_only');
-
--- ProxySQL 2.7.3 and older ask for the lag in words that MySQL 8.4 does not know, and take its replicas out: leave max_replication_lag away there.
-INSERT INTO mysql_servers (hostgroup_id, hostname, port, max_replication_lag) VALUES
-    (20, '192.168.0.11', 3306, 10), (20, '192.168.0.12', 3306, 10), (20, '192.168.0.13', 3306, 10);
-
--- A server that hangs is taken out after mysql-monitor_read_only_max_timeout_count missed checks.
-SET mysql-monitor_read_only_interval = 500;
-SET mysql-monitor_read_only_timeout = 400;
-SET mysql-monitor_writer_is_also_reader = 'false';
+INSERT INTO mysql_servers (hostgroup_id, hostname, port) VALUES
+    (10, '192.168.0.11', 6446), (10, '192.168.0.12', 6446), (10, '192.168.0.13', 6446),
+    (20, '192.168.0.11', 6447), (20, '192.168.0.12', 6447), (20, '192.168.0.13', 6447);
 
 LOAD MYSQL SERVERS TO RUNTIME; SAVE MYSQL SERVERS TO DISK;
-LOAD MYSQL VARIABLES TO RUNTIME; SAVE MYSQL VARIABLES TO DISK;

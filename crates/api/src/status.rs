@@ -78,6 +78,9 @@ pub struct NodeStatus {
     /// On the leader: members whose agent is down while their server answers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub agents_down: Vec<AgentDown>,
+    /// Where applications reach the primary through this node, if it has a client port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_address: Option<String>,
     /// On the primary: the expected failover time, and any throttling.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flow_control: Option<crate::FlowStatus>,
@@ -174,6 +177,12 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// The address to give to applications. It is that of mysqld only without a client port, because a direct
+    /// connection to MariaDB can hear OK for a commit that no replica has.
+    pub fn address_for_applications(&self) -> &str {
+        self.client_address.as_deref().unwrap_or(&self.mysql.address)
+    }
+
     /// The frozen prefix of the `degraded` warning.
     pub const DEGRADED: &str = "DEGRADED: ";
     /// The frozen prefix of the `paused` warning.

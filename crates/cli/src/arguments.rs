@@ -87,14 +87,14 @@ pub(crate) enum Command {
         Problems are listed below the table, the most serious first. Lines that begin with Note: need no action.\n\n\
         Exit codes of --check: 0 healthy; 1 no agent answers; 3 no primary, or two; 4 writes work, but a node is \
         down or cannot take over, or failovers are off; 5 something else needs attention.\n\n\
-        JSON: {\"ok\":\u{2026},\"state\":\u{2026},\"text\":\u{2026},\"primary\":{node, address, for_s} or \
+        JSON: {\"ok\":\u{2026},\"state\":\u{2026},\"text\":\u{2026},\"primary\":{node, address, server, for_s} or \
         null,\"nodes\":[{node, role, server, lag_s, behind}],\"findings\":[{state, nodes, text}]}. For each agent's \
         full status: xenoncli cluster status --output json")]
     Status(StatusArguments),
-    /// Print host:port of the primary's MySQL server, for scripts.
+    /// Print host:port of the primary's client port, or of its server if it has none.
     #[command(after_help = "Example:\n  \
         xenoncli primary\n\n\
-        Exit code 3 when no server takes writes. JSON: {\"node\":\u{2026},\"address\":\u{2026}}")]
+        Exit code 3 when no server takes writes. JSON: {\"node\":\u{2026},\"address\":\u{2026},\"server\":\u{2026}}")]
     Primary,
     /// Make another node the primary, after a check for blockers.
     #[command(after_help = "Examples:\n  \

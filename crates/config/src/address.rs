@@ -122,11 +122,21 @@ impl ListenAddress {
 
     /// Whether this address and `endpoint` would conflict on one host.
     pub(crate) fn collides(&self, endpoint: &Endpoint) -> bool {
-        let everywhere = match &self.host {
-            None => true,
-            Some(host) => host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()),
-        };
-        self.port == endpoint.port && (everywhere || self.host.as_deref() == Some(endpoint.host()))
+        self.port == endpoint.port && (self.is_everywhere() || self.host.as_deref() == Some(endpoint.host()))
+    }
+
+    /// This address, or its port at `host` if it stands for every address.
+    pub(crate) fn or_at(&self, host: &str) -> ListenAddress {
+        if !self.is_everywhere() {
+            return self.clone();
+        }
+        ListenAddress { host: Some(host.to_owned()), port: self.port }
+    }
+
+    fn is_everywhere(&self) -> bool {
+        self.host
+            .as_ref()
+            .is_none_or(|host| host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()))
     }
 }
 

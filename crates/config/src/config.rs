@@ -511,6 +511,12 @@ impl Config {
         self.replication.host.as_deref().unwrap_or(self.server.endpoint.host())
     }
 
+    /// Where applications reach the primary through this node: `client.listen`, with the endpoint's host if it listens
+    /// on every address.
+    pub fn client_address(&self) -> Option<String> {
+        Some(self.client.listen.as_ref()?.or_at(self.server.endpoint.host()).to_string())
+    }
+
     /// Where the mysqld binary may be, the likeliest first: `mysql.mysqld` alone when given, else under
     /// `mysql.basedir`.
     pub fn mysqld_candidates(&self) -> Vec<PathBuf> {

@@ -39,11 +39,12 @@ pub(crate) fn write(
 ) -> Result<()> {
     write_private(&node.defaults_file(), &option_file(node, base, settings))?;
     write_private(&node.config(), &configuration(node, accounts, base, settings)?)?;
-    if settings.has_client_ports {
-        write_private(&node.port_login(), &port_login(node, &accounts.app))?;
-    }
     write_private(&node.admin_login(), &login(node, &accounts.admin))?;
-    write_private(&node.app_login(), &login(node, &accounts.app))
+    if !settings.has_client_ports {
+        return write_private(&node.app_login(), &login(node, &accounts.app));
+    }
+    write_private(&node.port_login(), &port_login(node, &accounts.app))?;
+    write_private(&node.app_login(), &port_login(node, &accounts.app))
 }
 
 /// Writes the option file and the logins of a server that has no agent.

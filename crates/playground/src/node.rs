@@ -125,7 +125,7 @@ impl Node {
         self.dir.join("admin.cnf")
     }
 
-    /// Option file with which a client program logs in as the application.
+    /// Option file with which a client program logs in as the application, through the client port if there is one.
     pub fn app_login(&self) -> PathBuf {
         self.dir.join("app.cnf")
     }

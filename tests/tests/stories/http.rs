@@ -53,6 +53,7 @@ async fn primary(cluster: &LocalCluster, bound: Duration) -> Result<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn serves_api_and_haproxy_checks_through_failovers() -> Result<()> {
     let mut options = options(3)?;
+    options.has_client_ports = true;
     options.agent_keys.push(("server".to_owned(), "enable-apis".to_owned(), true.into()));
     // What a hook is given is among what is searched for secrets.
     let hook = "{ env; tr '\\0' ' ' </proc/$$/cmdline; } >hook";
@@ -60,6 +61,7 @@ async fn serves_api_and_haproxy_checks_through_failovers() -> Result<()> {
     let (mut story, leader) = Story::begin_with(options, COMES_UP).await?;
     let cluster = &story.cluster;
     assert_eq!(primary(cluster, HEALS).await?, leader);
+    assert_eq!(xenon_tests::xenoncli(cluster, leader, &["primary"])?.trim(), cluster.node(leader)?.clients());
     let others: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
     let [follower, third] = others.as_slice() else { unreachable!("three nodes") };
     let (follower, third) = (*follower, *third);
@@ -98,7 +100,7 @@ async fn serves_api_and_haproxy_checks_through_failovers() -> Result<()> {
     let fault = strike(cluster.mysqld(now)?, Signal::KILL)?;
     story.wait_for_recovery(fault, HEALS).await?;
     if let (Some(haproxy), Some(session)) = (&haproxy, session) {
-        session.ends(Duration::from_secs(10)).await?;
+        session.is_answered(Duration::from_secs(10)).await?;
         haproxy.serves(cluster, HEALS).await?;
     }
     drop(haproxy);
@@ -193,8 +195,9 @@ async fn switchover(story: &Story, haproxy: Option<&Haproxy>, old: usize, target
     assert_eq!(after.status, 503, "{}", after.json);
     story.taken_over(begun, HEALS).await?;
     assert_eq!(primary(cluster, HEALS).await?, target);
-    if let (Some(haproxy), Some(session)) = (haproxy, session) {
-        session.ends(Duration::from_secs(10)).await?;
+    if let (Some(haproxy), Some(mut session)) = (haproxy, session) {
+        // Only a client port can move the session to the new primary.
+        session.writes().await?;
         haproxy.serves(cluster, HEALS).await?;
     }
     Ok(())
@@ -225,7 +228,7 @@ async fn hang(story: &Story, haproxy: Option<&Haproxy>, leader: usize) -> Result
     assert_ne!(now, leader);
     if let (Some(haproxy), Some(session)) = (haproxy, session) {
         // Its server would never say a word again.
-        session.ends(Duration::from_secs(10)).await?;
+        session.is_answered(Duration::from_secs(10)).await?;
         haproxy.serves(cluster, HEALS).await?;
     }
     // Its agent may have ended it already.

@@ -99,7 +99,9 @@ fn starts_and_stops_in_background() -> Result<()> {
         assert!(primary[key].is_string(), "{key}: {primary}");
     }
     // The login works as it is given, and holds no password in the arguments of anything.
-    let login = primary["mysql"]["app"]["password-file"].as_str().context("a login")?;
+    // A replica's login writes too, because it leads to the client port.
+    let replica = nodes.iter().find(|node| node["writable"] == false).context("a replica")?;
+    let login = replica["mysql"]["app"]["password-file"].as_str().context("a login")?;
     Command::new(options.base.client("mysql"))
         .arg(format!("--defaults-file={login}"))
         .args(["app", "-e", "CREATE TABLE t (a INT PRIMARY KEY); INSERT INTO t VALUES (1)"])

@@ -79,6 +79,7 @@ pub(crate) fn full() -> AgentMetrics {
         })),
         runs_drill: false,
         claim: None,
+        client_address: None,
         flow_control: Some(xenon_api::FlowStatus {
             target_ms: 1000,
             expected_failover_ms: Some(600),

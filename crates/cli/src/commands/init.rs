@@ -348,6 +348,7 @@ fn next_steps(path: &Path, port: u16, is_new_cluster: bool) -> String {
          2. {others}\n  \
          3. start the agent on every node: systemctl start xenon, or: xenon -c {path}\n  \
          4. on one node: xenoncli -c {path} cluster add OTHER_ADDRESS:{port},\u{2026}\n     \
-         for a primary and replicas that are in service, use adopt in place of cluster add"
+         for a primary and replicas that are in service, use adopt in place of cluster add\n  \
+         5. connect applications to port 6446 of any node or of the service address, not to mysqld"
     )
 }

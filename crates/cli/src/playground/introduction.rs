@@ -49,15 +49,13 @@ fn hints(dir: &Path, base: &Installation, bins: &Executables, nodes: &[Node], an
                 config = quoted(&standby.config()),
             )
         });
-    let clients = last.clients();
-    let (host, port) = clients.rsplit_once(':').unwrap_or((&clients, ""));
     format!(
         "\
 In another terminal:
   export XENON_CONFIG={config}
 
-  1. Write as an application. This port of an agent leads to whoever is the primary:
-    {mysql} --defaults-file={app} --host={host} --port={port} app
+  1. Write as an application. This login uses the port of an agent, which leads to the primary:
+    {mysql} --defaults-file={app} app
 
   2. Kill the primary's server. A replica takes over, and your session goes on. The killed one comes back as a replica.
     kill -9 {mysqld}
@@ -77,7 +75,7 @@ In another terminal:
 
 All its files are in {dir}; those with passwords can be read by you only.",
         config = quoted(&primary.config()),
-        app = quoted(&primary.app_login()),
+        app = quoted(&last.app_login()),
         admin = quoted(&primary.admin_login()),
         dashboard = dashboard(primary),
         mysqld = pid(primary.mysqld()),

@@ -55,6 +55,7 @@ pub(crate) fn primary() -> NodeStatus {
         backups: None,
         runs_drill: false,
         claim: None,
+        client_address: None,
         flow_control: None,
         agents_down: Vec::new(),
         planned_switchover: None,

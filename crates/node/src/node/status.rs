@@ -51,6 +51,7 @@ impl Node {
             runs_drill: self.store.runs_drill(),
             job: self.rebuild.job_status(&context!(self)),
             gives: self.rebuild.served_copy(self.now),
+            client_address: self.config.client_address(),
             flow_control: self.flow.status(&context!(self)),
             agents_down: self.members.absent.agents_down().to_vec(),
             planned_switchover: self.switchover.scheduled().planned().cloned(),

@@ -349,6 +349,7 @@ fn fresh(id: &NodeId) -> NodeStatus {
         backups: None,
         runs_drill: false,
         claim: None,
+        client_address: None,
         flow_control: None,
         agents_down: Vec::new(),
         planned_switchover: None,

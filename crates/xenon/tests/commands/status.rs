@@ -480,11 +480,15 @@ fn nobody_answers() {
 }
 
 #[test]
-fn primary_is_the_address_of_the_server_or_a_failure() {
+fn primary_is_the_client_port_or_else_the_server_or_a_failure() {
     let stage = cluster(3);
     let outcome = stage.run(1, "primary");
     assert_eq!((outcome.code, outcome.out.as_str(), outcome.err.as_str()), (0, "192.0.2.11:3306\n", ""));
-    let json = json!({"node": stage.ids()[0], "address": "192.0.2.11:3306"});
+
+    stage.agents[0].set(|status| status.client_address = Some("192.0.2.11:6446".to_owned()));
+    assert_eq!(stage.run(1, "primary").out, "192.0.2.11:6446\n");
+    assert_eq!(stage.run(1, "status -o json").json()["primary"]["address"], "192.0.2.11:6446");
+    let json = json!({"node": stage.ids()[0], "address": "192.0.2.11:6446", "server": "192.0.2.11:3306"});
     assert_eq!(stage.run(1, "primary -o json").json(), json);
 
     stage.agents[0].set(|status| status.mysql.writable = false);

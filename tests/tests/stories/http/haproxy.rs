@@ -1,6 +1,6 @@
 //! The real HAProxy with docs/samples/haproxy.cfg, its addresses put in.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -43,7 +43,7 @@ impl Haproxy {
         let at = |port| anyhow::Ok(Node { mysql_port: port, ..cluster.node(0)? });
         let haproxy = Haproxy { child, front: at(WRITE_PORT)?, reads: at(READ_PORT)? };
         haproxy.serves(cluster, HEALS).await?;
-        haproxy.gives_replicas(cluster).await?;
+        haproxy.gives_a_replica(cluster).await?;
         Ok(Some(haproxy))
     }
 
@@ -62,26 +62,21 @@ impl Haproxy {
         served.map(drop)
     }
 
-    /// Clients that read come to both replicas, and to the primary not any more once its first check is over.
-    async fn gives_replicas(&self, cluster: &LocalCluster) -> Result<()> {
+    /// All connections of a client that reads come to one replica.
+    async fn gives_a_replica(&self, cluster: &LocalCluster) -> Result<()> {
         let mut last: Vec<String> = Vec::new();
-        let both = cluster.wait_until(HEALS, "clients that read come to both replicas alone", async || {
+        let one = cluster.wait_until(HEALS, "a client that reads stays with one replica", async || {
             let mut sql = Sql::connect(&self.reads, &cluster.accounts().app).await.ok()?;
             let at = "SELECT CONCAT(@@global.super_read_only, @@server_uuid)";
             let server: String = sql.row(at, STATEMENT_TIMEOUT).await.ok()?;
-            if !server.starts_with('1') {
-                last.clear();
-                return None;
-            }
+            last.retain(|earlier| *earlier == server && server.starts_with('1'));
             last.push(server);
-            // They are served in turn, so a primary that is among them would have come.
-            (last.len() > 5 && last.iter().any(|server| *server != last[0])).then_some(())
+            (last.len() > 5).then_some(())
         });
-        both.await.map(drop)
+        one.await.map(drop)
     }
 
-    /// One that writes. Until its next check of an old primary HAProxy sends every other client there, which is turned away:
-    /// a handover takes less time than there is between two checks.
+    /// Returns a session that has written.
     pub(crate) async fn session(&self, cluster: &LocalCluster) -> Result<Session> {
         let session = cluster.wait_until(HEALS, "a session through HAProxy writes", async || {
             let mut sql = Sql::connect(&self.front, &cluster.accounts().app).await.ok()?;
@@ -100,18 +95,14 @@ impl Drop for Haproxy {
 }
 
 impl Session {
-    /// Its next statement fails within the bound, instead of waiting for a server that will never answer.
-    pub(crate) async fn ends(mut self, bound: Duration) -> Result<()> {
-        let begun = Instant::now();
-        while begun.elapsed() < bound {
-            let statement = "INSERT INTO app.through () VALUES ()";
-            if self.0.run(statement, bound.saturating_sub(begun.elapsed())).await.is_err() {
-                ensure!(begun.elapsed() < bound, "the old session hung for {bound:?}");
-                return Ok(());
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        bail!("the old session still writes after {bound:?}")
+    /// Writes on the same connection.
+    pub(crate) async fn writes(&mut self) -> Result<()> {
+        self.0.run("INSERT INTO app.through () VALUES ()", STATEMENT_TIMEOUT).await
+    }
+
+    /// Its next statement succeeds or fails, instead of waiting for a server that will never answer.
+    pub(crate) async fn is_answered(mut self, bound: Duration) -> Result<()> {
+        tokio::time::timeout(bound, self.writes()).await.map(drop).context("the old session hangs")
     }
 }
 
@@ -128,7 +119,8 @@ fn config(cluster: &LocalCluster) -> Result<PathBuf> {
         replace(&format!("bind :{port}"), &format!("bind {address}:{port}"))?;
     }
     for (number, node) in (11..).zip(cluster.nodes()) {
-        replace(&format!("192.168.0.{number}:3306 "), &format!("{}:{} ", node.address, node.mysql_port))?;
+        replace(&format!("192.168.0.{number}:6446"), &node.clients())?;
+        replace(&format!("192.168.0.{number}:6447"), &node.readers())?;
         let port = node.http().rsplit(':').next().context("a port")?.to_owned();
         if number == 11 {
             replace("port 6060 inter", &format!("port {port} inter"))?;

@@ -5,12 +5,10 @@ use super::progress::{names, survey};
 use crate::failure::{Failure, Outcome};
 use crate::output::{self, Output, note};
 use crate::session::Session;
-use std::net::IpAddr;
 use std::time::Duration;
 use xenon_api::{ImportRequest, NodeStatus, Operation};
 use xenon_operations::import::{SETTLE_TIMEOUT, demand, insist, wait_for_leader};
 use xenon_operations::overlap::admit;
-use xenon_plan::observation::SourceAddress;
 
 async fn leader_after_cutover(session: &Session) -> Outcome<NodeStatus> {
     if session.entry().await?.cluster.is_none() {
@@ -49,18 +47,9 @@ pub(super) async fn cut_over(
     let message = format!(
         "{} is the primary, and accepts writes at {}. {back}When you no longer need the source: xenoncli import finish",
         names.substitute(primary.id.as_str()),
-        client_port(session).as_ref().unwrap_or(&primary.mysql.address)
+        primary.address_for_applications()
     );
     output::done(output, primary.id.as_str(), &message)
-}
-
-/// Returns the address of this host's write port, which follows the primary.
-fn client_port(session: &Session) -> Option<String> {
-    let config = crate::session::configuration(session.config_path()?).ok()?;
-    let listen = config.client.listen.as_ref()?;
-    let is_specific = |host: &&str| !host.parse().is_ok_and(|address: IpAddr| address.is_unspecified());
-    let host = listen.host().filter(is_specific).unwrap_or(config.server.endpoint.host());
-    Some(SourceAddress { host: host.to_owned(), port: listen.port() }.to_string())
 }
 
 pub(super) async fn revert(session: &Session, asks: bool, output: Output) -> Outcome {

@@ -63,5 +63,9 @@ fn report(config: &Config, session: &Session, answers: &[Answer], output: Output
             "{reasons}Run the same command there. Ports {agent} and {mysql} must be open between the hosts (--open-firewall)."
         )
     };
-    output::print(&format!("{message}\n{details}\n\nLog in to the primary with: {login}"))
+    let applications = match config.client_address() {
+        Some(address) => format!("Connect applications to {address}, or to that port of another member.\n"),
+        None => String::new(),
+    };
+    output::print(&format!("{message}\n{details}\n\n{applications}Log in to the primary with: {login}"))
 }

@@ -74,7 +74,7 @@ fn overview(session: &Session, answers: &[Answer]) -> Overview {
     Overview::of(session.local(), answers, names)
 }
 
-/// Prints where the primary's server is.
+/// Prints where applications reach the primary.
 pub(crate) async fn primary(access: &Access, output: Output) -> Outcome {
     let session = Session::open(access).await?;
     let answers = session.cluster().await;
@@ -91,6 +91,7 @@ pub(crate) async fn primary(access: &Access, output: Output) -> Outcome {
         Output::Json => output::json(&Object::new(vec![
             ("node", json!(primary.node)),
             ("address", json!(primary.address)),
+            ("server", json!(primary.server)),
         ])),
     }
 }

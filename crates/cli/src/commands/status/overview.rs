@@ -41,8 +41,10 @@ pub(super) struct Overview {
 #[derive(Debug, Serialize)]
 pub(super) struct Primary {
     pub(super) node: String,
-    /// Host and port of its MySQL server.
+    /// Host and port for applications.
     pub(super) address: String,
+    /// Host and port of its mysqld.
+    pub(super) server: String,
     /// The time since the node became the leader, in seconds.
     for_s: u64,
 }
@@ -73,7 +75,8 @@ pub(super) fn primary(cluster: &Cluster) -> Option<Primary> {
     let leader = cluster.primary()?;
     Some(Primary {
         node: leader.id.to_string(),
-        address: leader.mysql.address.clone(),
+        address: leader.address_for_applications().to_owned(),
+        server: leader.mysql.address.clone(),
         for_s: leader.state_uptime_s,
     })
 }
