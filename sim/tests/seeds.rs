@@ -146,8 +146,8 @@ const WAITING_COMMITS: &str = "seed 3 nodes 3 mariadb 1 length 15000
 const SHUTDOWN_WITHOUT_REPLICAS: &str = "seed 1 nodes 3 length 20000
     7900 server-kill n2
     7900 server-kill n3
-    7900 cut n1 n2 servers 5000
-    7900 cut n1 n3 servers 5000
+    8400 cut n1 n2 servers 5000
+    8400 cut n1 n3 servers 5000
     8500 server-stop n1
     8500 agent-hang n1 1000
     9400 host-lost n1";

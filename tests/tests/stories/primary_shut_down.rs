@@ -133,7 +133,7 @@ async fn shut_down_without_replicas(story: &Story, trial: Trial, id: u32) -> Res
         ensure!(!client.await?, "a direct client heard OK");
     }
     ensure!(mysqld.wait_dead(HEALS), "mysqld still runs");
-    // With the most recent data, the restarted server is elected again, and needs no rebuild.
+    // The restarted server has the most recent data, so it is usually elected again and needs no rebuild.
     story.wait_for_count(leader, &format!("app.t WHERE id = {id}"), 1).await?;
     // The port may rightly answer OK after the next promotion.
     routed.abort();
