@@ -37,7 +37,7 @@ pub fn check_no_leaks(cluster: &LocalCluster, secrets: &[Secret]) -> Result<()> 
         let keyring = node.meta().join("credentials.json");
         let is_shared = keyring.metadata().is_ok_and(|file| file.mode() & 0o077 != 0);
         ensure!(!is_shared, "other users may read {}", keyring.display());
-        kept.extend([node.config(), node.admin_login(), node.app_login(), keyring]);
+        kept.extend([node.config(), node.admin_login(), node.app_login(), node.port_login(), keyring]);
     }
     let mut dirs = vec![cluster.dir().to_owned()];
     let mut looked = 0;
