@@ -110,9 +110,7 @@ impl Story {
             for id in admin.rows::<u64>(IDLE_READERS, STATEMENT).await? {
                 admin.run(&format!("KILL {id}"), STATEMENT).await?;
             }
-            let are_gone =
-                async |admin: &mut Sql| Ok(admin.rows::<u64>(IDLE_READERS, STATEMENT).await?.is_empty());
-            wait_on_session(&mut admin, "the idle readers have ended", are_gone).await?;
+            wait_without_replicas(&mut admin).await?;
         }
         let at = match end {
             End::Killed | End::HostLost => strike(mysqld, Signal::KILL)?,

@@ -5,6 +5,7 @@
 //!
 //! They are never read. The server's thread blocks once the socket is full, and then costs nothing.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -42,6 +43,8 @@ const COMMITS_INTERVAL: Duration = Duration::from_millis(5);
 #[derive(Default)]
 pub(crate) struct HeldReaders {
     readers: Mutex<Vec<Reader>>,
+    /// The IDs of killed readers, which an idle server counts for another second (seen on 9.7.4).
+    ending: Mutex<BTreeSet<u32>>,
     lost: Notify,
 }
 
@@ -53,6 +56,22 @@ struct Reader {
 impl HeldReaders {
     fn lock(&self) -> MutexGuard<'_, Vec<Reader>> {
         self.readers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn ending(&self) -> MutexGuard<'_, BTreeSet<u32>> {
+        self.ending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn ids(&self) -> BTreeSet<u32> {
+        self.lock().iter().map(|reader| reader.session.id()).collect()
+    }
+
+    fn forget(&self, id: u32) {
+        self.ending().remove(&id);
+        if self.ids().contains(&id) {
+            self.lock().retain(|reader| reader.session.id() != id);
+            self.lost.notify_one();
+        }
     }
 
     fn count(&self) -> usize {
@@ -80,7 +99,7 @@ impl MysqlClient {
         let held = sessions(&link);
         count_connected(&mut link, &held, until).await?;
         let is_in_file = open_missing(&mut link, self.idle_readers(), wanted, until).await?;
-        end_others(&mut link, until).await?;
+        end_others(&mut link, self.idle_readers(), until).await?;
         Ok(is_in_file)
     }
 
@@ -100,10 +119,12 @@ fn lock_name(id: &str) -> String {
     format!("CONCAT_WS('_', 'xenon_idle_reader', {id})")
 }
 
-/// Returns the connection IDs of the readers of the link's client.
+/// Returns the connection IDs of the readers of the link's client, including those that are ending.
 pub(crate) fn sessions(link: &Link) -> Vec<u32> {
     let Some(client) = link.client.upgrade() else { return Vec::new() };
-    client.idle_readers().lock().iter().map(|reader| reader.session.id()).collect()
+    let mut ids = client.idle_readers().ids();
+    ids.extend(client.idle_readers().ending().iter());
+    ids.into_iter().collect()
 }
 
 /// Counts the `sessions` that are still connected, and forgets the others.
@@ -125,8 +146,7 @@ pub(crate) async fn count_connected(
         if is_connected == "1" {
             connected += 1;
         } else if let Some(client) = link.client.upgrade() {
-            client.idle_readers().lock().retain(|reader| reader.session.id() != *id);
-            client.idle_readers().lost.notify_one();
+            client.idle_readers().forget(*id);
         }
     }
     Ok(connected)
@@ -209,13 +229,14 @@ async fn begin_dump(login: &Opts, socket: &Path, file: &str) -> io::Result<DumpS
 
 /// Kills the readers that this agent has dropped, and those of earlier agents. The server would count them until it
 /// next sends an event.
-async fn end_others(link: &mut Link, until: Instant) -> Result<(), SqlError> {
+async fn end_others(link: &mut Link, held: &HeldReaders, until: Instant) -> Result<(), SqlError> {
     let sql = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE {}", is_idle_reader("ID"));
     let sets = link.query(WHAT, sql, until).await?;
     let found: Vec<u32> = sets.iter().flatten().filter_map(|row| text(row, 0)?.parse().ok()).collect();
-    let held = sessions(link);
+    let kept = held.ids();
     for id in found {
-        if !held.contains(&id) {
+        if !kept.contains(&id) {
+            held.ending().insert(id);
             kill(link, id, WHAT, until).await?;
         }
     }
