@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
-use xenon_election::Rejoin;
+use xenon_election::{Rejoin, Standing};
 use xenon_testkit::LocalCluster;
 use xenon_tests::{COMES_UP, Story, http, options_of_any_family, strike, xenoncli};
 
@@ -169,5 +169,39 @@ async fn the_advice_for_new_addresses_restores_the_cluster() -> Result<()> {
         story.wait_for_count(node, "app.t", 4).await?;
         ensure!(cluster.status(node).await?.job.is_none(), "node{} needed a rebuild", node + 1);
     }
+    replace_damaged_record(&story, leader).await?;
     cluster.end()
+}
+
+/// S2: follows the error's advice on the primary, whose server runs on without its agent.
+async fn replace_damaged_record(story: &Story, damaged: usize) -> Result<()> {
+    let cluster = &story.cluster;
+    let node = cluster.node(damaged)?;
+    let record = node.meta().join("xenon.record");
+    for voter in 0..3 {
+        story
+            .wait_for_status(voter, "three members vote", |status| {
+                status.members.iter().filter(|member| member.standing == Standing::Voter).count() == 3
+            })
+            .await?;
+    }
+    cluster.kill_agent(damaged)?;
+    std::fs::write(&record, vec![b'x'; std::fs::read(&record)?.len()])?;
+    cluster.start_agent(damaged)?;
+    cluster.wait_until(COMES_UP, "the agent refuses to start", async || cluster.agent_exit(damaged)).await?;
+    let log = std::fs::read_to_string(node.agent_log())?;
+    let (_, advice) = log.rsplit_once("xenon.record is damaged").context("the error")?;
+    for step in ["Do not restore", "cluster remove NODE", "move the file", "cluster add NODE"] {
+        ensure!(advice.contains(step), "{advice}");
+    }
+
+    let primary = cluster.wait_for_leader(COMES_UP).await?.value;
+    xenoncli(cluster, primary, &["cluster", "remove", &node.endpoint])?;
+    std::fs::rename(&record, node.dir.join("xenon.record.damaged"))?;
+    cluster.start_agent(damaged)?;
+    story.wait_for_status(damaged, "its server answers", |status| status.mysql.alive).await?;
+    xenoncli(cluster, primary, &["cluster", "add", &node.endpoint])?;
+    all_show(cluster, damaged, "HEALTHY", &[]).await?;
+    story.insert_ids(primary, 4..5).await?;
+    story.wait_for_count(damaged, "app.t", 5).await
 }

@@ -43,9 +43,10 @@ pub(crate) enum StoreError {
     Locked { path: PathBuf },
     /// No slot can be trusted.
     #[error(
-        "{path} is damaged ({detail}). The agent must not start as if it had never voted: restore the file, or, if \
-         this node is to join again, remove it from the cluster first (xenoncli cluster remove), then move the file \
-         away (and peers.json, if the Go tool left one)"
+        "{path} is damaged ({detail}). Do not restore an older copy, with which this node could vote twice. Run on \
+         the primary's host: xenoncli cluster remove NODE. Then move the file and any peers.json out of its directory, \
+         start this agent, and run on the primary's host: xenoncli cluster add NODE. If no other node leads, see \
+         \"Replace an agent's damaged record\" in the manual"
     )]
     Damaged { path: PathBuf, detail: String },
     /// Written by a newer agent.
