@@ -63,6 +63,8 @@ pub(crate) enum Mutant {
     RevertBeforeFinalSet,
     /// C6: a member that answers with another secret counts as lost.
     OtherSecretCountsAsLost,
+    /// C6.30: a notice of removal reaches only the nodes that have the sender's credentials.
+    NoticeNeedsTheSecret,
     /// G4: `repair` recommends the first standby site that answers, without the checks of a promotion.
     AdviseFirstStandby,
     /// L4, MariaDB: a fourth and a fifth node with data vote, though commits wait for one of them only.
@@ -101,6 +103,7 @@ impl Mutant {
         Mutant::ReopenAfterFounding,
         Mutant::RevertBeforeFinalSet,
         Mutant::OtherSecretCountsAsLost,
+        Mutant::NoticeNeedsTheSecret,
         Mutant::AdviseFirstStandby,
     ];
 
@@ -135,6 +138,7 @@ impl Mutant {
             Mutant::ReopenAfterFounding => "reopen-after-founding",
             Mutant::RevertBeforeFinalSet => "revert-before-final-set",
             Mutant::OtherSecretCountsAsLost => "other-secret-counts-as-lost",
+            Mutant::NoticeNeedsTheSecret => "notice-needs-the-secret",
             Mutant::AdviseFirstStandby => "advise-first-standby",
             Mutant::FourthVoter => "fourth-voter",
         }

@@ -8,7 +8,7 @@ use crate::schedule::text::fault;
 use crate::schedule::{Entry, Schedule};
 use crate::world::queue::{Event, MS, Us};
 use crate::world::{Setup, World};
-use crate::{FenceDevice, Writer};
+use crate::{FenceDevice, Subject, Violation, Writer};
 use std::time::Duration;
 use xenon_api::{NodeStatus, Reply, Request};
 
@@ -73,6 +73,14 @@ impl Scenario {
         Self::formed_from(line, Setup { stop_hold_ms: us(hold) / MS, ..Setup::new(0) })
     }
 
+    /// Like [`Scenario::formed`], with the real code or a mutant.
+    ///
+    /// # Panics
+    /// See [`Scenario::formed`].
+    pub fn formed_as(line: &str, subject: Subject) -> Scenario {
+        Self::formed_from(line, Setup { rules: subject.rules, mutant: subject.mutant, ..Setup::new(0) })
+    }
+
     fn formed_from(line: &str, setup: Setup) -> Scenario {
         let schedule: Schedule = line.parse().unwrap_or_else(|why| panic!("{line:?}: {why}"));
         let schedule = Schedule { length_ms: LENGTH_MS, ..schedule };
@@ -131,6 +139,32 @@ impl Scenario {
         if let Some(for_ms) = fault.for_ms() {
             self.world.enqueue(for_ms * MS, Event::FaultEnds(index));
         }
+    }
+
+    /// Runs for `time`, or until an invariant is broken.
+    pub fn violation_within(&mut self, time: Duration) -> Option<Violation> {
+        self.world.run_to(self.world.now + us(time));
+        self.world.history.violation.clone()
+    }
+
+    /// C6.23: checks only I19 from now on.
+    pub fn allow_second_cluster(&mut self) {
+        self.world.history.allows_second_cluster = true;
+    }
+
+    /// Gives these nodes credentials that no other node trusts.
+    pub fn change_credentials(&mut self, nodes: &[usize]) {
+        self.world.network.old_secret = (0..self.world.nodes.len()).collect();
+        for node in nodes {
+            self.world.network.old_secret.remove(&(node - 1));
+            self.world.nodes[node - 1].notices.renew();
+        }
+    }
+
+    /// Restarts a node's agent without its record. Its other files stay.
+    pub fn lose_record(&mut self, node: usize) {
+        self.world.kill_agent(node - 1, 100);
+        self.world.nodes[node - 1].record = None;
     }
 
     /// Starts `count` clients of one kind.

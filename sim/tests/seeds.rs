@@ -188,6 +188,11 @@ const ROTATED_WITHOUT_A_SITE: &str = "seed 1 nodes 4 standby 2 length 30000
     19000 promote n3
     25000 change-secret";
 
+/// A member is down while the secret changes. No notice tells it of the other side, because it was not given up.
+const MISSED_ROTATION: &str = "seed 1 nodes 3 length 20000
+    8000 power-loss n3 6000
+    10000 change-secret";
+
 /// The standby site lags when the active one loses its majority.
 const LAGGING_STANDBY: &str = "seed 1 nodes 5 standby 2 disaster 1 length 18000
     15000 split n1+n2+n3 servers 2500
@@ -229,6 +234,12 @@ fn an_operator_decides_when_a_majority_is_rolled_back() {
         let outcome = run(&schedule.parse().unwrap(), Subject::real(), LogOptions::default());
         assert_eq!((outcome.violation, outcome.decisions), (None, 1), "mariadb {mariadb}");
     }
+}
+
+#[test]
+fn a_lost_site_that_has_missed_a_rotation_rejoins() {
+    let outcome = run(&ROTATED_WITHOUT_A_SITE.parse().unwrap(), Subject::real(), LogOptions::default());
+    assert_eq!((outcome.violation, outcome.decisions), (None, 0));
 }
 
 /// This mutant violates no invariant, because a leader with stuck commits eventually steps down.
@@ -276,7 +287,7 @@ fn fixed_schedules_catch_rare_mutants() {
         ("wait-during-site-move", MOVE_OF_TWO_VOTERS, "G3"),
         ("promoted-site-votes", LOST_SITE, "G4"),
         ("confirm-site-after-restart", LOST_SITE, "I3"),
-        ("other-secret-counts-as-lost", ROTATED_WITHOUT_A_SITE, "I17"),
+        ("other-secret-counts-as-lost", MISSED_ROTATION, "I17"),
         ("advise-first-standby", LAGGING_STANDBY, "I17"),
         ("pass-over-own", CUT_OFF, "I6"),
         ("keep-own-flush", "seed 1 nodes 3 mariadb 1 length 8000\n6000 flush n3", "I6"),

@@ -10,6 +10,8 @@ use crate::io::binlog::{self, DeadServer};
 use crate::io::process::{self, Process};
 use crate::io::rebuild::{self, Rebuild};
 use crate::io::{Context, Io, backup, copy, duties, observer, thread_pool};
+use crate::notices::NoticeFile;
+use crate::peers::Peers;
 use crate::port::{Listener, Port};
 use crate::reload::{self, Identities, Reloader};
 use crate::signals::Signals;
@@ -18,7 +20,7 @@ use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::{self, Notes};
 use crate::storage::record::Store;
 use crate::supervisor::Supervisor;
-use crate::{clients, credentials, http, legacy, peers, webhook};
+use crate::{clients, credentials, http, legacy, webhook};
 use anyhow::{anyhow, ensure};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -167,8 +169,8 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     // connects on demand.
     let options = ClientOptions { max_idle_per_peer: 1, ..ClientOptions::default() };
     let api_client = Client::with_book(identity.clone(), options, client.book().clone());
-    let (handler_inputs, book) = (inputs.clone(), client.book().clone());
-    let handler = move |incoming| peers::handle(incoming, handler_inputs.clone(), book.clone());
+    let notices = NoticeFile::open(dir, &id, &record);
+    let handler = Peers { inputs: inputs.clone(), book: client.book().clone(), notices: notices.clone() };
     let identities = Identities::new(&reloader, &config, identity, [client.clone(), api_client.clone()]);
     let listener = Listener {
         endpoint: config.server.endpoint.clone(),
@@ -195,6 +197,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     let context = Arc::new(context);
     tokio::spawn(crate::import::run(Arc::clone(&context)));
     let discovery = Discovery::start(&context, &record);
+    notices.start(&context, identities.subscribe());
     credentials::start(&context, identities, &reloader);
     reload::store_credentials(&reloader, &context);
     reload::server_certificate(&reloader, &context);
@@ -250,6 +253,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
         callers: Callers::new(),
         admin: Admin::default(),
         discovery,
+        notices,
         reloader,
         import_status: context.importer.subscribe(),
         persisted_variables: context.installation.persisted_variables(),

@@ -10,6 +10,7 @@ use crate::http::ApiHandle;
 use crate::input::Input;
 use crate::io::{Io, drain, sessions};
 use crate::metrics::AgentMetrics;
+use crate::notices::NoticeFile;
 use crate::reload::Reloader;
 use crate::stop_mysqld;
 use crate::storage::events::{Events, unix_ms};
@@ -44,6 +45,7 @@ pub(crate) struct Driver {
     pub(crate) io: Io,
     pub(crate) admin: Admin,
     pub(crate) discovery: Discovery,
+    pub(crate) notices: NoticeFile,
     pub(crate) reloader: Reloader,
     pub(crate) supervisor: Supervisor,
     /// Publishes the node's state to the HTTP API, if that is enabled.
@@ -331,6 +333,9 @@ impl Driver {
                     let cluster = record.config.as_ref().map(|config| config.cluster);
                     self.io.context.mysql_client.set_cluster(cluster);
                     self.discovery.set_members(&record);
+                    if saved.is_ok() {
+                        self.notices.follow(&record);
+                    }
                     self.handle(xenon_node::Input::Saved(saved.map_err(HostError::from)));
                 }
                 Action::WriteState(note) => self.write_note(note).await,

@@ -15,6 +15,7 @@ mod io;
 mod legacy;
 mod log;
 mod metrics;
+mod notices;
 mod peers;
 mod port;
 mod process_one;

@@ -3,6 +3,7 @@
 
 use crate::discovery::{PATH_ADDRESSES, on_announcement};
 use crate::input::Input;
+use crate::notices::{NoticeFile, PATH_GRANT};
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -10,21 +11,41 @@ use xenon_api::{
     Call, Envelope, PATH_CALL, PATH_PEER, PATH_STREAM, PROTOCOL_VERSION, Refusal, Reply, Request,
     StreamRequest,
 };
-use xenon_channel::{AddressBook, Answer, Incoming, Outgoing};
+use xenon_channel::{AddressBook, Answer, Guest, Handler, HandlerFuture, Incoming, Outgoing};
 use xenon_node::printable;
 use xenon_operations::import::STEP_TIMEOUT;
 
 /// How long a call may wait for the loop's answer; the longest are waits for events.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Answers one request of the channel.
-pub(crate) async fn handle(incoming: Incoming, inputs: mpsc::Sender<Input>, book: AddressBook) -> Answer {
-    match incoming.path.as_str() {
-        PATH_PEER => on_message(&incoming, &inputs, &book).into(),
-        PATH_ADDRESSES => on_announcement(&incoming, &book).into(),
-        PATH_CALL => on_call(&incoming, &inputs).await.into(),
-        PATH_STREAM => on_stream(&incoming, &inputs).await,
-        other => Outgoing::text(404, format!("there is nothing at {other}")).into(),
+/// The handler of the agent's port.
+pub(crate) struct Peers {
+    pub(crate) inputs: mpsc::Sender<Input>,
+    pub(crate) book: AddressBook,
+    pub(crate) notices: NoticeFile,
+}
+
+impl Handler for Peers {
+    fn handle(&self, incoming: Incoming) -> HandlerFuture<'_> {
+        Box::pin(self.answer(incoming))
+    }
+
+    fn guest(&self, digest: &str) -> Option<Guest> {
+        self.notices.guest(digest, &self.inputs)
+    }
+}
+
+impl Peers {
+    async fn answer(&self, incoming: Incoming) -> Answer {
+        let Peers { inputs, book, notices } = self;
+        match incoming.path.as_str() {
+            PATH_PEER => on_message(&incoming, inputs, book).into(),
+            PATH_ADDRESSES => on_announcement(&incoming, book).into(),
+            PATH_GRANT => notices.on_grant(&incoming).await.into(),
+            PATH_CALL => on_call(&incoming, inputs).await.into(),
+            PATH_STREAM => on_stream(&incoming, inputs).await,
+            other => Outgoing::text(404, format!("there is nothing at {other}")).into(),
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Accepts connections, runs their TLS handshakes and enforces the connection limits.
 
 use crate::error;
+use crate::guest;
 use crate::handler::{Handler, Peer};
 use crate::identity::Identity;
 use crate::limits::Limits;
@@ -19,10 +20,10 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
 /// The pause after a failed accept. The usual cause, a lack of file descriptors, would make an immediate retry fail.
@@ -97,18 +98,11 @@ fn report_panic(ended: Result<(), JoinError>) {
 
 impl Acceptor {
     pub(crate) fn new(identity: Identity, limits: Limits, handler: Arc<dyn Handler>) -> Self {
-        let bodies = limits.max_bodies_bytes.max(limits.max_body_bytes).min(Semaphore::MAX_PERMITS);
         Self {
             identity: watch::Sender::new(identity),
             handshakes: Mutex::default(),
             slots: Slots::new(limits.max_connections, limits.max_connections_per_peer),
-            shared: Arc::new(Shared {
-                bodies: Semaphore::new(bodies),
-                streams: Slots::new(limits.max_streams, limits.max_streams_per_peer),
-                refusals: LogThrottle::default(),
-                limits,
-                handler,
-            }),
+            shared: Shared::new(limits, handler),
             log: Log::default(),
         }
     }
@@ -167,7 +161,7 @@ impl Acceptor {
                 this.log_garbage(addr, "no TLS handshake in time");
                 return;
             };
-            let Some((stream, peer)) = shaken else { return };
+            let Some((stream, peer, shared)) = shaken else { return };
             let _slot = match this.slots.take(peer.certificate()) {
                 Ok(slot) => slot,
                 Err(reason) => return this.log_limit_reached(addr, reason),
@@ -175,9 +169,9 @@ impl Acceptor {
             let revoked = until_revoked(identity, peer.certificate().clone());
             let served = async {
                 if stream.get_ref().1.alpn_protocol() == Some(messages::ALPN) {
-                    serve_link(stream, peer, &this.shared, stopping).await;
+                    serve_link(stream, peer, &shared, stopping).await;
                 } else {
-                    serve_requests(stream, peer, this.shared.clone(), stopping).await;
+                    serve_requests(stream, peer, shared, stopping).await;
                 }
             };
             tokio::select! {
@@ -192,17 +186,32 @@ impl Acceptor {
         &self,
         stream: TcpStream,
         addr: SocketAddr,
-    ) -> Option<(Box<TlsStream<TcpStream>>, Peer)> {
+    ) -> Option<(Box<TlsStream<TcpStream>>, Peer, Arc<Shared>)> {
         if let Err(error) = sockets::set_tcp_options(&stream) {
             tracing::debug!(%addr, %error, "a connection closed before its TLS handshake");
             return None;
         }
-        let identity = self.identity.borrow().clone();
+        let mut hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream);
+        let started = match (&mut hello).await {
+            Ok(started) => started,
+            Err(error) => {
+                let naming = self.identity.borrow().naming();
+                self.log_refused(addr, naming, &error);
+                drain_after_alert(hello.take_io()?).await;
+                return None;
+            }
+        };
+        let digest = guest::digest_in(&started.client_hello());
+        let Some((identity, shared)) = self.terms_for(digest) else {
+            // A notice is repeated after its token has been revoked, so this is no fault.
+            tracing::debug!(%addr, "closed the connection of an unknown guest");
+            return None;
+        };
         let naming = identity.naming();
-        match TlsAcceptor::from(identity.server_config()).accept(stream).into_fallible().await {
+        match started.into_stream(identity.server_config()).into_fallible().await {
             Ok(stream) => {
                 let certificate = stream.get_ref().1.peer_certificates()?.first()?.clone().into_owned();
-                Some((Box::new(stream), Peer::new(certificate, naming, addr)))
+                Some((Box::new(stream), Peer::new(certificate, naming, addr), shared))
             }
             Err((error, stream)) => {
                 self.log_refused(addr, naming, &error);
@@ -210,6 +219,15 @@ impl Acceptor {
                 None
             }
         }
+    }
+
+    /// Returns what a caller must prove, together with the handler that the proof gives it.
+    fn terms_for(&self, guest_digest: Option<String>) -> Option<(Identity, Arc<Shared>)> {
+        let own = self.identity.borrow().clone();
+        let Some(digest) = guest_digest else { return Some((own, Arc::clone(&self.shared))) };
+        let guest = self.shared.handler.guest(&digest)?;
+        let identity = Identity::from_secret(&guest.secret, own.name()).ok()?;
+        Some((identity, Shared::new(self.shared.limits.clone(), guest.handler)))
     }
 
     fn log_refused(&self, addr: SocketAddr, naming: Naming, error: &io::Error) {

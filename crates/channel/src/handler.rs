@@ -1,5 +1,6 @@
 //! The request handler interface: requests, responses and the authenticated peer.
 
+use crate::guest::Guest;
 use crate::names::{self, CLI_NAME, Naming};
 use crate::stream_writer::StreamedAnswer;
 use hyper::body::Bytes;
@@ -22,6 +23,11 @@ pub trait Handler: Send + Sync + 'static {
     ///
     /// The future is dropped on a disconnect, a timeout or a shutdown. Run work that must finish in a separate task.
     fn handle(&self, incoming: Incoming) -> HandlerFuture<'_>;
+
+    /// Returns the guest whose secret has this [`crate::secret_digest`]. The caller has proved nothing yet.
+    fn guest(&self, _digest: &str) -> Option<Guest> {
+        None
+    }
 }
 
 impl<F, R, A> Handler for F

@@ -3,7 +3,7 @@
 use crate::dial::Purpose;
 use crate::messages;
 use crate::names::{self, Naming};
-use crate::{cluster_ca, own_ca};
+use crate::{cluster_ca, guest, own_ca};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
@@ -30,6 +30,7 @@ pub struct Identity {
     inner: Arc<Inner>,
 }
 
+#[derive(Clone)]
 struct Inner {
     name: String,
     naming: Naming,
@@ -77,6 +78,18 @@ impl Identity {
             issued.key,
             Arc::new(FixedTime),
         )
+    }
+
+    /// An identity for calls to the one server that admits a [`crate::Guest`] with this secret.
+    ///
+    /// # Errors
+    /// An empty secret.
+    pub fn of_guest(secret: &[u8]) -> Result<Self, IdentityError> {
+        let mut inner = Arc::unwrap_or_clone(Self::from_secret(secret, names::CLI_NAME)?.inner);
+        for config in [&mut inner.client, &mut inner.link, &mut inner.probe] {
+            Arc::make_mut(config).alpn_protocols.push(guest::protocol_id(secret));
+        }
+        Ok(Self { inner: Arc::new(inner) })
     }
 
     /// An identity from PEM files of the operator's own CA: the CA's certificates, this node's certificate (with

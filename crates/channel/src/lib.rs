@@ -2,6 +2,7 @@
 //!
 //! - [`Identity`]: who this process is, made from the cluster's shared secret or from files of the operator's own CA.
 //! - [`Server`]: answers requests with a [`Handler`], which learns from [`Peer`] whom the certificate names.
+//! - [`Guest`]: a caller with a secret of its own, whose requests go to a separate handler.
 //! - [`Client`]: calls a peer and waits for its answer, within a deadline.
 //! - [`AddressBook`]: remembers where peers have answered, so that a client does not depend on DNS.
 //! - [`Link`]: sends messages to a peer in order, without waiting for what becomes of them; as bare frames, not as requests.
@@ -19,6 +20,7 @@ mod dial;
 mod error;
 mod expiry;
 mod frames;
+mod guest;
 mod handler;
 mod identity;
 mod limits;
@@ -44,6 +46,7 @@ pub use cluster_ca::secret_digest;
 pub use error::ChannelError;
 pub use expiry::{CertificateError, authority_validity, chain_validity, parse_openssl_time};
 pub use frames::StreamDigest;
+pub use guest::Guest;
 pub use handler::{Answer, Handler, HandlerFuture, Incoming, Outgoing, Peer};
 pub use hyper::body::Bytes;
 pub use identity::{Identity, IdentityError};

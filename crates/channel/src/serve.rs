@@ -41,6 +41,17 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    pub(crate) fn new(limits: Limits, handler: Arc<dyn Handler>) -> Arc<Shared> {
+        let bodies = limits.max_bodies_bytes.max(limits.max_body_bytes).min(Semaphore::MAX_PERMITS);
+        Arc::new(Shared {
+            bodies: Semaphore::new(bodies),
+            streams: Slots::new(limits.max_streams, limits.max_streams_per_peer),
+            refusals: LogThrottle::default(),
+            limits,
+            handler,
+        })
+    }
+
     /// Counts a body of this length until the permit is dropped; `None` when too many large ones are held.
     pub(crate) fn reserve_body(&self, length: u32) -> Option<SemaphorePermit<'_>> {
         let is_small = length as usize <= self.limits.small_body_bytes;

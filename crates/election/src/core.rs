@@ -287,6 +287,7 @@ impl Election {
             Event::Rescued { ticket, result } => self.on_rescued(ticket, result, out),
             Event::DataReplaced { by, reason } => self.on_data_replaced(by, &reason, out),
             Event::CopyProved => self.on_copy_proved(),
+            Event::Notice(config) => self.on_notice(*config, out),
             Event::Request(request) => self.on_request(request, out),
         }
     }

@@ -101,6 +101,8 @@ pub enum Event {
     },
     /// W4: mysqld runs on the new copy, and the old data will not be restored.
     CopyProved,
+    /// C6.31: a member has sent this config with a token, instead of the cluster's credentials.
+    Notice(Box<crate::GroupConfig>),
     /// An operator's request.
     Request(Request),
 }

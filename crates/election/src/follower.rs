@@ -119,6 +119,10 @@ impl Election {
         if !newer && self.rules.keep(Rule::NewerConfigsOnly) {
             return;
         }
+        self.adopt_config(members, out);
+    }
+
+    pub(crate) fn adopt_config(&mut self, members: GroupConfig, out: &mut Out) {
         if members.id.term > self.record.term {
             // Only a leader of that term can have made it: this node's own term is over.
             self.adopt_term(members.id.term, &format!("config {} exists", members.id), out);

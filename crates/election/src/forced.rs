@@ -161,6 +161,26 @@ impl Election {
         }
     }
 
+    /// C6.31: leaves the cluster if the config comes from a forced election that this node has missed.
+    ///
+    /// The order of configs (C2) does not apply. Lost nodes that have replicated the forced term's marker lead in a later
+    /// term, and without the credentials they cannot depose the forced primary either.
+    pub(crate) fn on_notice(&mut self, config: GroupConfig, out: &mut Out) {
+        let is_missed = self
+            .config()
+            .is_some_and(|mine| mine.cluster == config.cluster && mine.forced_in() < config.forced_in());
+        if !self.enabled || !is_missed || config.members.contains_key(&self.id) {
+            return;
+        }
+        if (Message::Offer { config: config.clone() }).is_out_of_range() {
+            return out.warning("a notice of removal was ignored: its term or version is out of bounds");
+        }
+        // A later term deposes the lost nodes' leader, whose next heartbeat would bring its config back.
+        let term = config.id.term.max(self.record.term + 1);
+        self.adopt_term(term, "an operator has given this node up as lost", out);
+        self.adopt_config(config, out);
+    }
+
     /// Sends the config to lost members, so that those that return do not act on their old one.
     pub(crate) fn notify_lost_members(&self, leader: &Leader, out: &mut Out) {
         let Some(config) = self.config().filter(|_| leader.suspended.is_none()) else { return };

@@ -218,6 +218,7 @@ impl World {
     fn persist_record(&mut self, at: usize) {
         let record = self.nodes[at].agent.as_ref().and_then(|agent| agent.saving.clone());
         if let Some(record) = record {
+            self.nodes[at].notices.follow(record.config.as_ref());
             self.nodes[at].record = Some(*record);
             self.record_settled_config();
             self.check_one_cluster(at);

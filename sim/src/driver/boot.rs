@@ -155,7 +155,10 @@ impl World {
             wakes_at: None,
             woken: (self.now, 0),
         };
-        self.nodes[at].agent = Some(agent);
+        let host = &mut self.nodes[at];
+        host.agent = Some(agent);
+        host.notices.renew();
+        host.notices.follow(host.record.as_ref().and_then(|record| record.config.as_ref()));
         if !self.nodes[at].witness {
             self.request_observation(at);
             self.enqueue(0, Event::Probe { at, agent: number });

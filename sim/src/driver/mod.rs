@@ -8,6 +8,7 @@ mod fencing;
 mod host;
 mod log_files;
 mod losses;
+mod notices;
 mod observer;
 mod operation;
 mod process;

@@ -9,6 +9,7 @@ mod i15_current_reads;
 mod i16_recovery_bound;
 mod i17_advice_works;
 mod i18_outcomes;
+mod i19_one_primary;
 mod i1_one_leader;
 mod i2_i3_acknowledged;
 mod i4_identity;
@@ -38,7 +39,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I18, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I19, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,
@@ -73,6 +74,10 @@ pub(crate) struct History {
     pub(crate) clusters: BTreeSet<Uuid>,
     /// The time since which two writable nodes hold the address.
     two_holders: Option<Us>,
+    /// I19: the time since which two primaries can connect.
+    two_primaries: Option<Us>,
+    /// C6.23: lost nodes may run as a second cluster, so only I19 is promised.
+    pub(crate) allows_second_cluster: bool,
     /// For each node with a needless throttle: when it was first and last seen.
     needless_throttles: BTreeMap<usize, (Us, Us)>,
     /// The hosts that a fencing command has powered off, in order.
@@ -84,6 +89,9 @@ pub(crate) struct History {
 
 impl History {
     pub(crate) fn violate(&mut self, invariant: &'static str, message: String) {
+        if self.allows_second_cluster && invariant != "I19" {
+            return;
+        }
         // Keep only the first violation, because later ones are its consequences.
         self.violation.get_or_insert(Violation { invariant, message });
     }

@@ -230,6 +230,7 @@ impl World {
     fn change_secret(&mut self) {
         let absent = self.nodes.iter().filter(|node| !node.host_up);
         self.network.old_secret.extend(absent.map(|node| node.at));
+        self.nodes.iter_mut().filter(|node| node.host_up).for_each(|node| node.notices.renew());
     }
 
     /// Ends the last faults. The bound of I6 counts from here.

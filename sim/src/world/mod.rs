@@ -31,7 +31,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 use writers::Writers;
 use xenon_api::Reply;
-use xenon_election::{NodeId, Record, Rules};
+use xenon_election::{NodeId, Notices, Record, Rules};
 use xenon_gtid::Uuid;
 use xenon_node::{Caller, StateFile};
 use xenon_plan::Step;
@@ -102,6 +102,8 @@ pub(crate) struct Node {
     pub(crate) second: Us,
     /// The agent's record, on disk.
     pub(crate) record: Option<Record>,
+    /// The tokens and notices, on the same disk.
+    pub(crate) notices: Notices,
     pub(crate) state_disk: DiskFaults,
     /// The agent is killed at its next save: whether after the record reached the disk, and for how long.
     pub(crate) kill_at_save: Option<(bool, u64)>,
@@ -254,6 +256,7 @@ impl World {
             }
         }
         self.queue.enqueue(self.schedule.length_ms * MS, Event::Heal);
+        self.enqueue(SECOND, Event::NoticeRound);
         if self.schedule.entries.iter().any(|entry| entry.fault == Fault::CutOver) {
             self.begin_import();
         } else if !self.schedule.listed {
@@ -326,6 +329,7 @@ impl World {
             E::Heal if self.begin_failover_trial() => {}
             E::Heal => self.heal(),
             E::Watch => self.watch_service(),
+            E::NoticeRound => self.on_notice_round(),
             E::Inspect => self.inspect(),
             E::Form => self.form(),
             E::Import => self.on_import(),
@@ -377,6 +381,7 @@ impl Node {
             // A drift of 3% far exceeds that of real clocks, and is within the lease's margin.
             second: rng.between(970_000, 1_030_000),
             record: None,
+            notices: Notices::default(),
             state_disk: DiskFaults::default(),
             kill_at_save: None,
             notes: BTreeMap::new(),

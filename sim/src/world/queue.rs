@@ -30,6 +30,8 @@ pub(crate) enum Event {
     Import,
     /// The service to clients is sampled (I11, I12).
     Watch,
+    /// The agents exchange tokens and deliver notices (C6.29).
+    NoticeRound,
     /// The convergence check runs.
     Inspect,
     /// The agent's program starts.

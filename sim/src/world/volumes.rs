@@ -23,6 +23,7 @@ impl World {
         (node.record, node.scheduled) = (None, None);
         (node.rewind_state, node.rebuild_files) = (RewindState::default(), RebuildFiles::default());
         node.notes.clear();
+        node.notices = Default::default();
         self.history.on_lost_volumes.union_with(&lost.received());
         self.log_event(at, "host", || "has lost its volume".to_owned());
     }

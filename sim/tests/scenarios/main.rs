@@ -7,6 +7,7 @@ mod closed_port;
 mod containers;
 mod denied;
 mod disabling;
+mod distrust;
 mod exchanges;
 mod fencing;
 mod flow_control;

@@ -34,7 +34,7 @@ async fn expiring_certificates(context: &Context) -> Vec<Warning> {
     spawn_blocking(check).await.unwrap_or_default()
 }
 
-/// C6: the leader's notice of removal cannot reach a lost member with another secret, and no status would ask that node.
+/// C6: no status would ask a lost member with another secret. One of an earlier release has granted no token (C6.29).
 async fn stranded_members(context: &Context) -> Vec<Warning> {
     let Some(status) = status_of(context, &context.me).await.ok().filter(|it| it.leads()) else {
         return Vec::new();
@@ -42,11 +42,11 @@ async fn stranded_members(context: &Context) -> Vec<Warning> {
     let check = async |member: &NodeId| {
         let text = match context.ask(member, Request::Ping, ANSWER_TIMEOUT).await.err()? {
             ChannelError::WrongSecret { .. } => format!(
-                "{member} was given up as lost, and runs with another cluster secret. It cannot learn of its removal, so \
-                 keep clients away from it, and run there with the current secret: xenoncli rotate --secret-file FILE"
+                "{member} was given up as lost, and runs with another cluster secret. Keep clients away from it \
+                 unless its own status shows its removal, and run there with the current secret: xenoncli rotate --secret-file FILE"
             ),
             error @ ChannelError::Untrusted { .. } => format!(
-                "{member} was given up as lost, and runs. Keep clients away from it, because it cannot learn of its \
+                "{member} was given up as lost, and runs. Keep clients away from it unless its own status shows its \
                  removal: {error}"
             ),
             _ => return None,

@@ -3,12 +3,14 @@
 use crate::fixture::{LONG, OwnCa, client, echo, free_addr, identity, provider, serve};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use xenon_channel::{
-    BindError, ChannelError, Client, ClientOptions, Identity, IdentityError, Limits, Server, ServerState,
+    BindError, ChannelError, Client, ClientOptions, Guest, Handler, HandlerFuture, Identity, IdentityError,
+    Incoming, Limits, Outgoing, Server, ServerState, secret_digest,
 };
 
 #[tokio::test]
@@ -169,4 +171,48 @@ async fn a_former_secret_is_accepted_until_it_is_dropped() {
     tokio::time::timeout(LONG, closed).await.expect("the connection with the old secret is closed");
     assert_eq!(call(&old).await, Err(ChannelError::WrongSecret { peer: addr.to_string() }));
     assert_eq!(call(&new).await, Ok(1));
+}
+
+/// Answers members with "member", and the guest of one secret with "guest".
+struct WithGuest;
+
+const GUEST_SECRET: &[u8] = b"a token of one peer";
+
+impl Handler for WithGuest {
+    fn handle(&self, _: Incoming) -> HandlerFuture<'_> {
+        Box::pin(async { Outgoing::json("member").into() })
+    }
+
+    fn guest(&self, digest: &str) -> Option<Guest> {
+        let handler = Arc::new(|_: Incoming| async { Outgoing::json("guest") });
+        let is_known = digest == secret_digest(GUEST_SECRET) || digest == secret_digest(b"overheard");
+        is_known.then(|| Guest { secret: GUEST_SECRET.to_vec(), handler })
+    }
+}
+
+#[tokio::test]
+async fn a_guest_reaches_only_its_own_handler() {
+    let call = async |identity: Identity, addr: SocketAddr| {
+        let client = Client::new(identity, ClientOptions::default());
+        client.call::<_, String>(&addr.to_string(), "/", &(), LONG).await
+    };
+    let guest = |secret: &[u8]| Identity::of_guest(secret).unwrap();
+    let with_secret = free_addr("127.0.102.21");
+    let _server = serve(with_secret, WithGuest);
+    assert_eq!(call(identity("a:1"), with_secret).await.unwrap(), "member");
+
+    let with_ca = free_addr("127.0.102.22");
+    let ca = OwnCa::new();
+    let files = ca.issue("node", &["127.0.102.22"]);
+    let own = Identity::from_files(&ca.ca, &files.cert, &files.key, &with_ca.to_string()).unwrap();
+    let _other = Server::bind(with_ca, &own, Limits::default(), Arc::new(WithGuest)).unwrap();
+
+    for addr in [with_secret, with_ca] {
+        assert_eq!(call(guest(GUEST_SECRET), addr).await.unwrap(), "guest");
+        assert!(call(guest(b"unknown"), addr).await.is_err());
+        // A digest that the server knows does not replace the secret.
+        assert!(call(guest(b"overheard"), addr).await.unwrap_err().is_distrust());
+        let as_member = Identity::from_secret(GUEST_SECRET, "a:1").unwrap();
+        assert!(call(as_member, addr).await.unwrap_err().is_distrust());
+    }
 }

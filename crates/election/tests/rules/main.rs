@@ -13,6 +13,7 @@ mod handover;
 mod harmless;
 mod kit;
 mod leader;
+mod notices;
 mod outcomes;
 mod pair;
 mod peer_reports;

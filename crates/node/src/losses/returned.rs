@@ -144,8 +144,8 @@ fn warning(group: Group, members: &[(&NodeId, &LostMember)]) -> Warning {
     let returned = format!("{name} was given up as lost, but is running again. It {loss}");
     if members.iter().any(|(_, member)| member.answer == Some(LostMemberAnswer::WrongSecret)) {
         let text = format!(
-            "{returned}. A node with another secret cannot learn of its removal. Run xenoncli rotate --secret-file FILE \
-             with the current secret on its host, or correct the certificates of your own CA, and then: {add}"
+            "{returned}. Run xenoncli rotate --secret-file FILE with the current secret on its host, \
+             or correct the certificates of your own CA, and then: {add}"
         );
         return Code::LostMemberReturned.warning(text).about(subject);
     }

@@ -407,6 +407,7 @@ impl Node {
                 let event = self.server.logins.on_logged_in(server_cx, attempt, result);
                 self.step_if(event);
             }
+            Input::Notice(config) => self.step(Event::Notice(config)),
             Input::Pinged { node, answered } => self.members.links.on_pinged(self.now, &node, answered),
             Input::VoterAnswered { node, status } => {
                 self.recovery.on_voter_answered(cx, &node, status.as_deref())

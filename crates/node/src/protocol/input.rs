@@ -137,6 +137,8 @@ pub enum Input {
         /// The result of the login.
         result: Result<(), SqlError>,
     },
+    /// C6.31: the holder of one of this node's tokens has sent a forced config.
+    Notice(Box<xenon_election::GroupConfig>),
     /// L7: a ping of another member's agent has ended.
     Pinged {
         /// The member.

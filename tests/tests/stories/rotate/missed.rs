@@ -1,10 +1,14 @@
 //! Hosts that were lost or removed during a rotation come back with `xenoncli rotate`.
 
-use super::{COMPLETE, OTHER_SECRET, SECRET, configured_accounts, expect_logins, rotate};
+use super::{
+    COMPLETE, OTHER_SECRET, SECRET, configured_accounts, expect_logins, read_config, rotate, write_config,
+};
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use xenon_testkit::{Flavor, LocalCluster, Options, Sql};
-use xenon_tests::{HEALS, STATEMENT_TIMEOUT, Story, options_of, wait_for_success, xenoncli};
+use xenon_tests::{
+    HEALS, STATEMENT_TIMEOUT, Story, options_of, options_of_any_family, wait_for_success, xenoncli,
+};
 
 const THIRD_SECRET: &str = "9c2e7a4f0b6d41838e5a1c7f3d9b2046";
 const EAST: [usize; 2] = [0, 1];
@@ -43,6 +47,92 @@ async fn expect_replication(story: &Story, operator: usize, id: u64) -> Result<(
     Ok(())
 }
 
+/// Loses both replicas, forces the primary and rotates its secret. Returns that node and the lost ones.
+async fn force_and_rotate(options: Options) -> Result<(Story, usize, [usize; 2])> {
+    let (story, left) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    let cluster = &story.cluster;
+    let lost = [(left + 1) % 3, (left + 2) % 3];
+    story.insert_ids(left, 0..3).await?;
+    for node in lost {
+        story.wait_for_count(node, "app.t", 3).await?;
+    }
+    let holds_tokens = async || {
+        let file = read_config(&cluster.node(left)?.meta().join("notices.json"))?;
+        ensure!(file["held"].as_object().is_some_and(|held| held.len() == 2), "a token is missing");
+        Ok(())
+    };
+    wait_for_success(cluster, HEALS, "the members have exchanged tokens", holds_tokens).await?;
+    lost.into_iter().try_for_each(|node| cluster.kill_node(node))?;
+    story.wait_for_status(left, "no leader is heard", |it| it.leader.is_none() && it.mysql.alive).await?;
+    xenoncli(cluster, left, &["repair", "--confirm", &cluster.node(left)?.endpoint])?;
+    rotate(&story, left, SECRET, 60, (0, COMPLETE)).await?;
+    Ok((story, left, lost))
+}
+
+/// The test kit has the lost nodes' credentials.
+async fn expect_removed(story: &Story, lost: [usize; 2]) -> Result<()> {
+    for node in lost {
+        story.wait_for_status(node, "it learns of its removal", |status| !status.lists_itself()).await?;
+        let is_closed = async || {
+            let mut sql = story.cluster.admin(node).await?;
+            let read_only: u64 = sql.row("SELECT @@read_only + 0", STATEMENT_TIMEOUT).await?;
+            ensure!(read_only == 1, "the server is writable");
+            Ok(())
+        };
+        wait_for_success(&story.cluster, HEALS, "its server is read-only", is_closed).await?;
+    }
+    Ok(())
+}
+
+/// I19: the returning majority must not stay a second cluster.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_majority_learns_of_its_removal_after_a_rotation() -> Result<()> {
+    let (story, left, lost) = force_and_rotate(options_of_any_family(3)?).await?;
+    let cluster = &story.cluster;
+    lost.into_iter().try_for_each(|node| cluster.start_agent(node))?;
+    expect_removed(&story, lost).await?;
+    ensure!(cluster.status(left).await.is_err(), "the old secret is accepted");
+    story.wait_for_output(lost[0], &["status"], "xenoncli rotate --secret-file").await?;
+
+    for node in lost {
+        rotate(&story, node, SECRET, 60, (0, "xenoncli cluster add")).await?;
+    }
+    let endpoints = format!("{},{}", cluster.node(lost[0])?.endpoint, cluster.node(lost[1])?.endpoint);
+    xenoncli(cluster, left, &["cluster", "add", &endpoints])?;
+    expect_replication(&story, left, 3).await?;
+    story.cluster.end()
+}
+
+/// The forced node is down when the two return, and comes back at another address, as a new cluster.
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_a_lost_majority_that_leads_is_closed_by_the_moved_node() -> Result<()> {
+    let (story, left, lost) = force_and_rotate(options_of(Flavor::MySql, 3)?).await?;
+    let cluster = &story.cluster;
+    cluster.kill_node(left)?;
+    lost.into_iter().try_for_each(|node| cluster.start_agent(node))?;
+    cluster.wait_for_leader(HEALS).await?;
+
+    let rotated = read_config(&cluster.node(left)?.config())?;
+    cluster.change_address(left, left + 3)?;
+    let moved = cluster.node(left)?;
+    // The test kit has written its own credentials again.
+    let mut config = read_config(&moved.config())?;
+    for (section, key) in [("server", "secret"), ("mysql", "passwd"), ("replication", "passwd")] {
+        config[section][key] = rotated[section][key].clone();
+    }
+    write_config(&moved.config(), &config)?;
+    std::fs::remove_file(moved.meta().join("xenon.record"))?;
+    cluster.start_agent(left)?;
+    let form = async || xenoncli(cluster, left, &["cluster", "add", &moved.endpoint]);
+    wait_for_success(cluster, HEALS, "the node forms a new cluster", form).await?;
+    expect_removed(&story, lost).await?;
+    wait_for_success(cluster, HEALS, "the new cluster has a primary", async || {
+        xenoncli(cluster, left, &["primary"])
+    })
+    .await?;
+    story.cluster.end()
+}
+
 async fn a_lost_site_returns(flavor: Flavor) -> Result<()> {
     let options = Options { first_site_nodes: 2, ..options_of(flavor, 4)? };
     let (story, _) = Story::quiet_on(LocalCluster::create(options)?).await?;
@@ -70,6 +160,7 @@ async fn a_lost_site_returns(flavor: Flavor) -> Result<()> {
     ensure!(said["lost"] == json!([cluster.node(0)?.endpoint, cluster.node(1)?.endpoint]), "{said}");
 
     EAST.into_iter().try_for_each(|node| cluster.start_agent(node))?;
+    expect_removed(&story, EAST).await?;
     for node in [EAST[0], WEST[0]] {
         story.wait_for_output(node, &["status"], "xenoncli rotate --secret-file").await?;
     }
