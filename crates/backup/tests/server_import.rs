@@ -445,6 +445,37 @@ async fn copies_tables_that_the_nodes_rules_would_reject() {
         .await;
     pair.import(0, watch::Sender::default()).await.unwrap();
     pair.assert_equal_at_a_new_snapshot().await;
+    Box::pin(keeps_the_stop_words(&pair)).await;
+}
+
+/// `d.older` predates the source's stop word table, whose schema sorts last.
+async fn keeps_the_stop_words(pair: &Pair) {
+    let create = |name: &str| {
+        format!(
+            "CREATE TABLE d.{name} (id INT PRIMARY KEY, t TEXT, FULLTEXT (t)); \
+             INSERT INTO d.{name} VALUES (1, 'banana'), (2, 'about')"
+        )
+    };
+    let found = async |name: &str| -> String {
+        let sql = format!(
+            "SELECT GROUP_CONCAT(t) FROM d.{name} WHERE MATCH (t) AGAINST ('banana about' IN BOOLEAN MODE)"
+        );
+        one(&pair.node, &sql).await
+    };
+    let choose = "SET GLOBAL innodb_ft_server_stopword_table = 'search/words'";
+    let words = "CREATE DATABASE search; CREATE TABLE search.words (value VARCHAR(32)); \
+         INSERT INTO search.words VALUES ('banana')";
+    pair.source.sql(&[&create("older"), words, choose, &create("newer")].join("; ")).await;
+
+    // The node lacks the setting, and the account cannot read each table's list.
+    let notes = pair.import(0, watch::Sender::default()).await.unwrap().join("\n");
+    assert!(notes.contains("gets the stop words of search.words"), "{notes}");
+    assert_eq!(found("newer").await, "about");
+
+    pair.node.sql(choose).await;
+    pair.source.sql("GRANT SUPER ON *.* TO mover").await;
+    pair.import(0, watch::Sender::default()).await.unwrap();
+    assert_eq!([found("older").await, found("newer").await], ["banana", "about"]);
 }
 
 async fn all_cases(pair: Pair) {
@@ -456,6 +487,11 @@ async fn all_cases(pair: Pair) {
     Box::pin(releases_a_small_locked_table_before_a_large_one(&pair)).await;
     Box::pin(a_rehearsal_lists_every_failure(&pair)).await;
     Box::pin(is_exact_on_a_busy_replica(&pair)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_keeps_the_stop_words_of_mariadb() {
+    Box::pin(keeps_the_stop_words(&Box::pin(Pair::mariadb(223)).await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

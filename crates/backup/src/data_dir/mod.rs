@@ -2,7 +2,7 @@
 
 pub(crate) mod engine_files;
 pub(crate) mod external;
-mod file_name;
+pub(crate) mod file_name;
 pub(crate) mod keyring;
 pub(crate) mod layout;
 pub(crate) mod node_files;

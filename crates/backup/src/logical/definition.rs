@@ -154,6 +154,10 @@ impl Definition {
         self.lines().any(|line| line.starts_with(b"  PRIMARY KEY "))
     }
 
+    pub(super) fn has_full_text_index(&self) -> bool {
+        self.lines().any(|line| line.starts_with(b"  FULLTEXT KEY "))
+    }
+
     pub(super) fn has_foreign_key(&self) -> bool {
         self.lines().any(|line| foreign_key(line).is_some())
     }

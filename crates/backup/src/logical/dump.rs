@@ -13,6 +13,7 @@ use super::catalog::{self, Table};
 use super::connection::{Connection, Server, strings};
 use super::definition::{Definition, RowSource};
 use super::script::{SESSION, STRICT, Script, StrictMode};
+use super::stop_words::{List, StopWords};
 use super::table::export_content;
 use super::table_rules;
 use super::triggers::Triggers;
@@ -53,6 +54,8 @@ pub struct Dumped {
     pub omitted: Vec<String>,
     /// The tables that a cluster accepts only while `innodb_strict_mode` is off.
     pub not_strict: Vec<String>,
+    /// The conditions under which the imported full-text indexes get their original stop words.
+    pub stop_words: Vec<String>,
 }
 
 /// Dumps tables of a temporary server, on which it also loads and compares each of them. Writes to `out` block.
@@ -68,7 +71,9 @@ pub async fn dump_tables(
     let server = Server::of(client).await?;
     let mut connection = server.connect().await?;
     let mut dumped = Dumped::default();
-    let tables = resolve(&mut connection, request, &mut dumped.omitted).await?;
+    let mut tables = resolve(&mut connection, request, &mut dumped.omitted).await?;
+    let stop_words = StopWords::read(&server).await?;
+    stop_words.sort(&mut tables);
     let stamp = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
     let temporary = format!("xenon_import_{stamp:x}");
     let mut trial = server.connect().await?;
@@ -87,6 +92,24 @@ pub async fn dump_tables(
         script.require(&is_absent)?;
     }
     for table in &tables {
+        if let Some(list) = stop_words.of(table, &Definition::read(&mut connection, &table.name).await?) {
+            let imported = imported_list(list, &tables, request);
+            script.write_statement(imported.choice().as_bytes())?;
+            let (schema, name) = &table.names;
+            if let List::Table(words) = list
+                && !tables.iter().any(|other| other.names == *words)
+            {
+                dumped
+                    .stop_words
+                    .push(format!("{schema}.{name} needs {list}, so that table must exist first"));
+            }
+            if list != stop_words.of_new_index() {
+                dumped.stop_words.push(format!(
+                    "{schema}.{name} has {list}, unlike the server; make that the global setting of every server \
+                     first, because the replicas index the table with their own"
+                ));
+            }
+        }
         Box::pin(dump_table(&mut connection, table, request, &temporary, &mut script, &mut dumped)).await?;
     }
     script.write_statement(b"SET SESSION TRANSACTION READ WRITE")?;
@@ -98,6 +121,14 @@ pub async fn dump_tables(
         script.differences.join("; ")
     );
     Err(CopyError::impossible("an exact dump", why))
+}
+
+/// Returns a list under the name that its table has after the import.
+fn imported_list(list: &List, tables: &[Table], request: DumpRequest<'_>) -> List {
+    let List::Table(words) = list else { return list.clone() };
+    let Some(table) = tables.iter().find(|table| table.names == *words) else { return list.clone() };
+    let (schema, name) = request.target(table);
+    List::Table((schema.to_owned(), name.to_owned()))
 }
 
 /// Expands `*`, removes duplicates, and checks that the tables exist and that their new names differ.

@@ -16,6 +16,7 @@ use super::forecast::Forecast;
 use super::frame::{Frame, Kind, malformed};
 use super::rows::TableCheck;
 use super::snapshot::DonorSnapshot;
+use super::stop_words::StopWords;
 use super::support::logical_copy_obstacle;
 use super::table::{Sink, export_content};
 use super::worker::{Worker, cancelled};
@@ -57,12 +58,13 @@ impl Export {
 }
 
 async fn export(server: Server, mut output: Output, throttle_mib_s: u32) -> Result<(), CopyError> {
-    let snapshot = DonorSnapshot::open(&server, Scope::Server).await?;
+    let stop_words = StopWords::read(&server).await?;
+    let snapshot = DonorSnapshot::open(&server, Scope::Server, &stop_words).await?;
     let set_position = match server.dialect.has_gtid_sets() {
         false => mariadb_set_position_sql(&snapshot.position),
         true => format!("SET GLOBAL gtid_purged = {}", quoted(&snapshot.position.to_string())),
     };
-    send_snapshot(snapshot, &mut output, throttle_mib_s).await?;
+    send_snapshot(snapshot, &stop_words, &mut output, throttle_mib_s).await?;
     output.send([Frame::new(Kind::Name, "the GTID position"), Frame::new(Kind::Sql, set_position)]).await?;
     output.finish().await
 }
@@ -70,6 +72,7 @@ async fn export(server: Server, mut output: Output, throttle_mib_s: u32) -> Resu
 /// Sends all definitions and rows, and releases the snapshot.
 pub(super) async fn send_snapshot(
     snapshot: DonorSnapshot,
+    stop_words: &StopWords,
     output: &mut Output,
     throttle_mib_s: u32,
 ) -> Result<(), CopyError> {
@@ -84,6 +87,11 @@ pub(super) async fn send_snapshot(
         }
         let expected = output.forecast.begin(table, output.written);
         output.expect(expected);
+        if let Some(list) = stop_words.of(table, &definition) {
+            output
+                .send([Frame::new(Kind::Name, table.name.clone()), Frame::new(Kind::Sql, list.choice())])
+                .await?;
+        }
         export_table(connection, table, &definition, output).await
     };
     tables.read(send).await?;

@@ -20,6 +20,7 @@ use super::export::{Output, send_snapshot};
 use super::frame::{Frame, Kind};
 use super::load::Loader;
 use super::snapshot::DonorSnapshot;
+use super::stop_words::StopWords;
 use super::worker::Worker;
 use super::{WHAT, read_back};
 use crate::CopyError;
@@ -124,9 +125,11 @@ async fn transfer(
     leniency: &Leniency,
     options: &ImportCopy,
 ) -> Result<(GtidSet, Vec<String>), CopyError> {
-    let mut snapshot = DonorSnapshot::open(source, Scope::Application).await?;
+    let stop_words = StopWords::read(source).await?;
+    let mut snapshot = DonorSnapshot::open(source, Scope::Application, &stop_words).await?;
     let position = snapshot.position.clone();
     let mut notes = std::mem::take(&mut snapshot.objects.notes);
+    notes.extend(stop_words.note());
     let mut accounts = std::mem::take(&mut snapshot.objects.accounts);
     accounts.retain(|account| !account.is_in(&options.kept_accounts));
     let begin =
@@ -135,7 +138,7 @@ async fn transfer(
     options.position.send_replace(Some(position.clone()));
     let (mut output, chunks) = Output::open(options.progress.clone());
     let export = async {
-        send_snapshot(snapshot, &mut output, options.throttle_mib_s).await?;
+        send_snapshot(snapshot, &stop_words, &mut output, options.throttle_mib_s).await?;
         output.finish().await
     };
     let load = async {

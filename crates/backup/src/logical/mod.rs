@@ -25,6 +25,7 @@ pub(crate) mod rehearsal;
 mod rows;
 mod script;
 mod snapshot;
+mod stop_words;
 pub(crate) mod support;
 mod table;
 mod table_rules;

@@ -19,6 +19,7 @@ use super::import::{prepare_target, require_invalid, unlogged};
 use super::load::Loader;
 use super::objects::Objects;
 use super::snapshot::{DonorSnapshot, groups};
+use super::stop_words::StopWords;
 use super::worker::Worker;
 use crate::task::blocking;
 use crate::{CopyError, Layout, Scratch, ScratchOptions, ServerRecord, WorkDir};
@@ -68,7 +69,9 @@ pub async fn locked_tables(source: &MysqlClient) -> Result<Vec<LockedTable>, Cop
 pub async fn rehearse_snapshot(source: &MysqlClient) -> Result<(), CopyError> {
     let server = Server::of(source).await?;
     let open = move || async move {
-        DonorSnapshot::open_within(&server, Scope::Application, SNAPSHOT_LIMIT).await.map(drop)
+        DonorSnapshot::open_within(&server, Scope::Application, &StopWords::default(), SNAPSHOT_LIMIT)
+            .await
+            .map(drop)
     };
     Worker::spawn(open)?.join().await
 }

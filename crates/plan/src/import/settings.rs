@@ -36,6 +36,7 @@ const VISIBLE: &str = "\
     default_storage_engine innodb_strict_mode innodb_page_size innodb_default_row_format innodb_rollback_on_timeout \
     ft_min_word_len ft_max_word_len ft_boolean_syntax ft_stopword_file innodb_ft_min_token_size \
     innodb_ft_max_token_size innodb_ft_enable_stopword innodb_ft_server_stopword_table ngram_token_size \
+    innodb_ft_user_stopword_table \
     sql_auto_is_null sql_select_limit sql_safe_updates sql_require_primary_key sql_generate_invisible_primary_key \
     foreign_key_checks check_constraint_checks init_connect mandatory_roles activate_all_roles_on_login \
     check_proxy_users partial_revokes lower_case_table_names";

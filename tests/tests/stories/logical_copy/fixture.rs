@@ -38,7 +38,7 @@ pub(super) async fn write_round(sql: &mut Sql, n: u32) -> Result<()> {
     Ok(())
 }
 
-const QUERIES: [&str; 18] = [
+const QUERIES: [&str; 21] = [
     "CHECKSUM TABLE `a.b\\ ``表`, child, large, csv, family, app.plain, app.one, app.two, app.outside",
     "SHOW CREATE TABLE `a.b\\ ``表`",
     "SHOW CREATE TABLE derived",
@@ -58,6 +58,9 @@ const QUERIES: [&str; 18] = [
     "SELECT ROUTINE_NAME, ROUTINE_DEFINITION, ROUTINE_COMMENT, SQL_MODE, DEFINER, CHARACTER_SET_CLIENT, \
      DATABASE_COLLATION FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = DATABASE()",
     "SELECT EVENT_NAME, EVENT_DEFINITION, STATUS, TIME_ZONE, EXECUTE_AT, STARTS, ORIGINATOR FROM information_schema.EVENTS",
+    "SELECT 'built in', t FROM app.ft_built_in WHERE MATCH (t) AGAINST ('banana about' IN BOOLEAN MODE)",
+    "SELECT 'own', t FROM app.ft_own WHERE MATCH (t) AGAINST ('banana about' IN BOOLEAN MODE)",
+    "SELECT 'none', t FROM app.ft_none WHERE MATCH (t) AGAINST ('banana about' IN BOOLEAN MODE)",
     "SELECT variable, value FROM sys.sys_config",
 ];
 

@@ -20,6 +20,7 @@ use super::import::{is_valid_view, unlogged};
 use super::objects::Objects;
 use super::rows::{RowFormat, TableCheck};
 use super::snapshot::DonorSnapshot;
+use super::stop_words::StopWords;
 use super::worker::Worker;
 use crate::CopyError;
 use accounts::ComparedGrants;
@@ -64,7 +65,7 @@ impl Checksums {
     async fn read(server: Server) -> Result<Checksums, CopyError> {
         let privileges = known_privileges(&mut server.connect().await?).await?;
         let DonorSnapshot { position, objects, tables: held } =
-            DonorSnapshot::open(&server, Scope::Application).await?;
+            DonorSnapshot::open(&server, Scope::Application, &StopWords::default()).await?;
         let mut tables = Vec::new();
         let add = async |connection: &mut Connection, table: &Table, definition: Definition| {
             // A provider need not log all writes to its own tables.

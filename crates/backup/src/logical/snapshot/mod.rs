@@ -21,6 +21,7 @@ use super::catalog::{Access, Scope, Table};
 use super::connection::{Connection, Server};
 use super::definition::Definition;
 use super::objects::Objects;
+use super::stop_words::StopWords;
 use super::{WHAT, catalog};
 use crate::CopyError;
 pub(super) use locks::groups;
@@ -97,20 +98,26 @@ impl From<CopyError> for Obstacle {
 }
 
 impl DonorSnapshot {
-    pub(super) async fn open(server: &Server, scope: Scope) -> Result<Self, CopyError> {
-        Self::open_within(server, scope, RETRY_FOR).await
+    /// The tables will be read in an order in which they can be created with `stop_words`.
+    pub(super) async fn open(
+        server: &Server,
+        scope: Scope,
+        stop_words: &StopWords,
+    ) -> Result<Self, CopyError> {
+        Self::open_within(server, scope, stop_words, RETRY_FOR).await
     }
 
     /// Begins no further attempt after `limit`.
     pub(super) async fn open_within(
         server: &Server,
         scope: Scope,
+        stop_words: &StopWords,
         limit: Duration,
     ) -> Result<Self, CopyError> {
         let deadline = Instant::now() + limit;
         loop {
             let mut locked_at: Option<Instant> = None;
-            let obstacle = match Box::pin(Self::attempt(server, scope, &mut locked_at)).await {
+            let obstacle = match Box::pin(Self::attempt(server, scope, stop_words, &mut locked_at)).await {
                 Ok(snapshot) => return Ok(snapshot),
                 Err(Obstacle::Failed(error)) => return Err(error),
                 Err(obstacle) => obstacle,
@@ -129,6 +136,7 @@ impl DonorSnapshot {
     async fn attempt(
         server: &Server,
         scope: Scope,
+        stop_words: &StopWords,
         locked_at: &mut Option<Instant>,
     ) -> Result<Self, Obstacle> {
         let (mut control, connection) = tokio::try_join!(server.connect(), server.connect())?;
@@ -136,8 +144,9 @@ impl DonorSnapshot {
         let is_stalled = scope == Scope::Server && position::is_stalled(&mut control).await?;
         let listed = catalog::in_scope(&mut control, scope).await?;
         let expected = identities(&listed);
-        let (to_lock, tables): (Vec<_>, Vec<_>) =
+        let (to_lock, mut tables): (Vec<_>, Vec<_>) =
             listed.into_iter().partition(|it| it.access == Access::Locked);
+        stop_words.sort(&mut tables);
         let mut transaction = Reader { connection, tables };
         let can_release = transaction.enable_release().await?;
         // The clients of a stalled primary wait for this very copy.

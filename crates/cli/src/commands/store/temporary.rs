@@ -75,6 +75,9 @@ pub(super) async fn dump(arguments: DumpArguments, access: &Access, output: Outp
                     dumped.not_strict.join(", ")
                 ));
             }
+            for condition in &dumped.stop_words {
+                note(&format!("xenoncli: warning: {condition}"));
+            }
             Ok(dumped.rows)
         };
         let Some((mut file, to)) = file.zip(to) else {
