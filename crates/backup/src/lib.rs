@@ -74,7 +74,7 @@ pub use lost_tables::lost_tables;
 pub use new_data::NewData;
 pub use old_data::{OldData, QuarantineError, quarantine_old_data};
 pub use scratch::events::disable_events_in;
-pub use scratch::record::ServerRecord;
+pub use scratch::record::{ServerRecord, is_full_text_setting, read_setup};
 pub use scratch::stall::{StallWatch, UNTIL_STALLED};
 pub use scratch::{Scratch, ScratchOptions};
 pub use stream::child::kill_tools_of;

@@ -56,8 +56,8 @@ impl Mode {
     }
 }
 
-pub(crate) struct Applier<'a> {
-    client: &'a MysqlClient,
+pub(crate) struct Applier {
+    client: MysqlClient,
     mode: Option<Mode>,
     /// The tables that the current mode ignores, as MariaDB's channel takes them.
     pub(crate) mariadb_filter: String,
@@ -65,13 +65,21 @@ pub(crate) struct Applier<'a> {
     pub(crate) ignored: BTreeSet<Table>,
 }
 
-impl<'a> Applier<'a> {
-    pub(crate) async fn new(client: &'a MysqlClient) -> Result<Self> {
+impl Applier {
+    pub(crate) async fn new(client: &MysqlClient) -> Result<Self> {
         // The backup of a replica has that replica's channels, but not their relay logs.
         let reset = |dialect: &Dialect| format!("RESET {} ALL", dialect.keywords().replica);
         client.query_once("removing the backup's replication channels", reset, STATEMENT_TIMEOUT).await?;
         let ignored = memory_tables(client).await?.into_iter().collect();
-        Ok(Self { client, mode: None, mariadb_filter: String::new(), ignored })
+        Ok(Self { client: client.clone(), mode: None, mariadb_filter: String::new(), ignored })
+    }
+
+    /// Continues on a restarted server, which has lost its settings and the rows of all MEMORY tables.
+    pub(crate) async fn on_restart(&mut self, client: &MysqlClient) -> Result {
+        self.client = client.clone();
+        self.mode = None;
+        self.ignored.extend(memory_tables(client).await?);
+        Ok(())
     }
 
     /// A MEMORY table that is created later gets all of its rows from the replay, unless it follows one from the backup.
@@ -86,7 +94,7 @@ impl<'a> Applier<'a> {
         }
         let mut tables = Vec::new();
         if mode == Mode::Ordinary && self.has_memory_tables() {
-            tables = memory_tables(self.client).await?;
+            tables = memory_tables(&self.client).await?;
         }
         self.client.query_once(WHAT, |dialect| settings(dialect, mode, &tables), STATEMENT_TIMEOUT).await?;
         let names: Vec<_> = tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect();

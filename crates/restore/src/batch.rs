@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use xenon_archive::{Entry, Position};
 use xenon_binlog::{Transaction, add_received, relay_preamble};
 use xenon_gtid::{Gtid, GtidSet};
+use xenon_plan::store::ServerSetup;
 
 use crate::Plan;
 use crate::applier::Mode;
@@ -56,6 +57,8 @@ pub(crate) struct Batch {
     /// The server's GTID set after this batch.
     pub(crate) executed: GtidSet,
     pub(crate) mode: Mode,
+    /// The setup that the server takes on before this batch.
+    pub(crate) setup: Option<Box<ServerSetup>>,
     /// The preamble of the binary log that the pieces come from.
     preamble: Vec<u8>,
 }
@@ -67,6 +70,8 @@ pub(crate) struct Builder {
     pub(crate) executed: GtidSet,
     target: GtidSet,
     has_memory_tables: bool,
+    /// The setup of the next batch, if it has changed.
+    setup: Option<Box<ServerSetup>>,
     dir: PathBuf,
     count: usize,
 }
@@ -74,10 +79,17 @@ pub(crate) struct Builder {
 impl Builder {
     pub(crate) fn new(plan: &Plan<'_>, has_memory_tables: bool, dir: &Path) -> Self {
         let executed = plan.backup.info.executed.clone();
-        Self { executed, target: plan.executed.clone(), has_memory_tables, dir: dir.to_owned(), count: 0 }
+        Self {
+            executed,
+            target: plan.executed.clone(),
+            has_memory_tables,
+            setup: None,
+            dir: dir.to_owned(),
+            count: 0,
+        }
     }
 
-    /// Builds the next batches: one for each binary log in `pieces`, and for each change of mode.
+    /// Builds the next batches: one for each binary log in `pieces`, and for each change of mode or setup.
     pub(crate) async fn build(&mut self, plan: &Plan<'_>, pieces: &[Entry]) -> Result<Vec<Batch>> {
         let mut batches = Vec::new();
         for pieces in pieces.chunks(CONCURRENT_DOWNLOADS) {
@@ -94,6 +106,9 @@ impl Builder {
 
     fn append(&mut self, piece: &PieceFile, batches: &mut Vec<Batch>) -> Result {
         let preamble = piece.preamble()?;
+        if piece.piece.header.setup.is_some() {
+            self.setup.clone_from(&piece.piece.header.setup);
+        }
         let present = Position::of(&self.executed);
         let mut wanted = Vec::new();
         piece.scan(|gtid, transaction| {
@@ -110,7 +125,10 @@ impl Builder {
         }
         let mut rest = wanted.as_slice();
         for run in modes.chunk_by(|one, next| one == next) {
-            let mut batch = match batches.pop_if(|last| last.preamble == preamble && last.mode == run[0]) {
+            let is_same_setup = self.setup.is_none();
+            let continues =
+                |last: &mut Batch| is_same_setup && last.preamble == preamble && last.mode == run[0];
+            let mut batch = match batches.pop_if(continues) {
                 Some(batch) => batch,
                 None => self.begin(piece, preamble.clone(), run[0])?,
             };
@@ -138,6 +156,7 @@ impl Builder {
             server_ids: BTreeSet::new(),
             executed,
             mode,
+            setup: self.setup.take(),
             preamble,
         })
     }

@@ -15,6 +15,7 @@ mod progress;
 mod replay;
 mod route;
 mod server;
+mod setup;
 mod target;
 mod timeline;
 mod workspace;

@@ -104,7 +104,7 @@ impl<'a> Plan<'a> {
 
     /// Chooses the newest usable backup that leads to the target.
     async fn route(&mut self, dir: &Path) -> Result {
-        let (backup, Route { whole, mut executed, partial }) =
+        let (backup, Route { whole, mut executed, partial, .. }) =
             Box::pin(route::find(&self.timeline, self.target, self.server, &mut self.notes)).await?;
         let target = self.target;
         for file in PieceFile::download(&self.timeline, partial.as_slice(), dir).await? {

@@ -12,6 +12,7 @@ use xenon_mysqld::Table;
 use crate::applier::{Applier, Mode};
 use crate::batch::{self, Batch, Builder};
 use crate::error::{Result, blocking, io_error};
+use crate::setup::{Adopted, Setup};
 use crate::{Phase, Plan, Progress, RestoreError, Workspace};
 
 pub(crate) const STATEMENT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -23,14 +24,16 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// batch is downloaded while one is applied.
 pub(crate) async fn replay(
     plan: &Plan<'_>,
-    server: &Scratch,
-    server_id: u32,
+    server: &mut Scratch,
+    setup: &mut Setup,
     workspace: &Workspace,
     progress: &watch::Sender<Progress>,
 ) -> Result<(u64, BTreeSet<Table>)> {
     let mut applier = Applier::new(server.mysql_client()).await?;
     progress.send_replace(Progress { phase: Phase::Replay, done: 0, total: batch::bytes_of(&plan.pieces) });
-    let mut builder = Builder::new(plan, applier.has_memory_tables(), &workspace.logs());
+    let has_memory_tables = applier.has_memory_tables() || setup.may_restart(plan);
+    let mut builder = Builder::new(plan, has_memory_tables, &workspace.logs());
+    let server_id = setup.server_id;
     let mut ready = Vec::<Batch>::new();
     let mut applied = 0;
     // The last round only applies.
@@ -45,6 +48,11 @@ pub(crate) async fn replay(
                     return Err(RestoreError::Replay(format!(
                         "the random server_id {server_id} is in use; try again"
                     )));
+                }
+                if let Some(next) = &batch.setup
+                    && Box::pin(setup.adopt(next, server)).await? == Adopted::ByRestart
+                {
+                    applier.on_restart(server.mysql_client()).await?;
                 }
                 applier.set_mode(batch.mode).await?;
                 Box::pin(apply(batch, &applier.mariadb_filter, server, workspace)).await?;

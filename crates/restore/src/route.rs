@@ -7,13 +7,14 @@ use xenon_archive::{Backup, Defect, Entry, Header, Position};
 use xenon_backup::require_suitable_server;
 use xenon_dialect::Dialect;
 use xenon_gtid::{Gtid, GtidSet};
+use xenon_plan::store::ServerSetup;
 
 use crate::error::Result;
 use crate::target::{timestamp_of, timestamp_of_ms};
 use crate::timeline::{HEADERS_PER_READ, Timeline, is_between};
 use crate::{RestoreError, Target};
 
-/// A gapless sequence from a backup to a target.
+/// A gapless sequence from a backup to a target. A piece keeps its setup only if that differs from the previous one.
 #[derive(Debug, Default)]
 pub(crate) struct Route {
     /// The pieces that are replayed to their end.
@@ -22,6 +23,7 @@ pub(crate) struct Route {
     pub(crate) executed: GtidSet,
     /// The next piece, if the target lies inside it.
     pub(crate) partial: Option<Entry>,
+    last_setup: Option<Box<ServerSetup>>,
 }
 
 /// Returns the newest usable backup from which `server` can reach the target, and the route from it. Adds a note for each
@@ -120,7 +122,10 @@ async fn follow(timeline: &Timeline<'_>, start: &GtidSet, target: Target) -> Res
 
 impl Route {
     /// Adds the next piece, and breaks once the route has reached the target.
-    fn extend(&mut self, piece: Entry, target: Target) -> Result<ControlFlow<()>> {
+    fn extend(&mut self, mut piece: Entry, target: Target) -> Result<ControlFlow<()>> {
+        if piece.header.setup == self.last_setup {
+            piece.header.setup = None;
+        }
         let header = &piece.header;
         let is_last =
             matches!(target, Target::Until(time) if time <= timestamp_of_ms(header.complete_until_ms));
@@ -139,6 +144,9 @@ impl Route {
                 return Ok(ControlFlow::Break(()));
             }
             self.executed.union_with(&header.after);
+            if header.setup.is_some() {
+                self.last_setup.clone_from(&header.setup);
+            }
             self.whole.push(piece);
         }
         Ok(if is_last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })

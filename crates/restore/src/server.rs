@@ -15,9 +15,9 @@ use xenon_mysqld::{Defaults, MysqldOptions, run_as_user};
 
 use crate::error::{Result, blocking, io_error};
 use crate::replay::{STATEMENT_TIMEOUT, replay};
+use crate::setup::Setup;
 use crate::{Phase, Plan, Progress, RestoreError, Workspace};
 
-const START_TIMEOUT: Duration = Duration::from_secs(1800);
 const STOP_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The buffer pool stays small, because a production server may share the host.
 const BUFFER_POOL_MIB: u32 = 256;
@@ -72,20 +72,17 @@ impl RestoredServer {
     ) -> Result<Self> {
         let mysqld = with_user(server.mysqld.clone()).await?;
         let buffer_pool_mib = server.buffer_pool_mib.unwrap_or(BUFFER_POOL_MIB);
-        let mut options = ScratchOptions::new(mysqld.clone(), workspace.dir.clone(), buffer_pool_mib);
+        let options = ScratchOptions::new(mysqld.clone(), workspace.dir.clone(), buffer_pool_mib);
         let socket = options.socket()?;
+        let client_file = options.client_file();
         let backup = workspace.backup();
         let earlier_notes = plan.notes.len();
         let manifest = Box::pin(download(plan, workspace, progress)).await?;
         let mut notes = [&plan.notes[earlier_notes..], &manifest.notes].concat();
-        let mut missing_settings = Vec::new();
-        match &manifest.server_record {
-            Some(record) => {
-                missing_settings = record.settings_missing_from(&ServerRecord::of_node(&mysqld).await?)
-            }
-            None => notes.push(NO_RECORD.to_owned()),
+        let of_host = ServerRecord::of_node(&mysqld).await?;
+        if manifest.server_record.is_none() {
+            notes.push(NO_RECORD.to_owned());
         }
-        options.record.clone_from(&manifest.server_record);
         manifest
             .suits(&mysqld.mysqld)
             .await
@@ -97,15 +94,17 @@ impl RestoredServer {
             chown_to_server(&mysqld, &work, &work, false).map_err(|error| RestoreError::Copy(error.into()))
         })
         .await?;
-        let (data, server_id) = (backup.join("data"), rand::random_range(1 << 31..u32::MAX));
-        let scratch =
-            Box::pin(Scratch::start_for_replay(&options, &data, server_id, rand::random(), START_TIMEOUT))
-                .await?;
+        let record = manifest.server_record.clone().unwrap_or_else(|| of_host.clone());
+        let (mut scratch, mut setup) =
+            Box::pin(Setup::start(options, record, &of_host, plan, &backup.join("data"))).await?;
 
         let begun = Instant::now();
-        let (transactions, memory_tables) =
-            Box::pin(replay(plan, &scratch, server_id, workspace, progress)).await?;
+        let replayed = Box::pin(replay(plan, &mut scratch, &mut setup, workspace, progress)).await;
+        let (transactions, memory_tables) = replayed.map_err(|error| setup.explain(error))?;
         let replay = begun.elapsed();
+        notes.extend(setup.missing_libraries());
+        let record = Box::pin(setup.finish(plan, scratch.mysql_client())).await?;
+        let missing_settings = record.settings_missing_from(&of_host);
         let facts = scratch.facts(STATEMENT_TIMEOUT).await?;
         plan.require_target(&facts.executed)?;
         if !memory_tables.is_empty() {
@@ -121,6 +120,7 @@ impl RestoredServer {
             gtid_executed: plan.executed.clone(),
             tables: facts.tables,
             server_version: facts.version,
+            server_record: manifest.server_record.is_some().then_some(record),
             ..manifest
         };
         Ok(Self {
@@ -128,7 +128,7 @@ impl RestoredServer {
             backup,
             manifest,
             socket,
-            client_file: options.client_file(),
+            client_file,
             transactions,
             replay,
             disabled_events,

@@ -3,6 +3,7 @@
 
 mod continuity;
 mod differential;
+mod later_changes;
 mod outage;
 mod ownership;
 mod refusals;

@@ -212,6 +212,10 @@ impl Scratch {
 
     /// Shuts the server down cleanly, so that its data needs no recovery. After the deadline, kills it and fails.
     pub async fn stop(self, deadline: Duration) -> Result<(), CopyError> {
+        self.shut_down(deadline).await
+    }
+
+    async fn shut_down(&self, deadline: Duration) -> Result<(), CopyError> {
         let what = "stopping a scratch mysqld";
         self.mysql_client.close_idle();
         let io = |source| CopyError::io("cannot signal", &self.data, source);

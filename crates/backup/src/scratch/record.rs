@@ -11,6 +11,8 @@ use xenon_dialect::Dialect;
 use xenon_mysql::MysqlClient;
 use xenon_mysql::link::text;
 use xenon_mysqld::{Defaults, MysqldOptions, persisted_settings};
+use xenon_plan::SqlError;
+use xenon_plan::store::ServerSetup;
 
 use super::time_zone::SystemZone;
 use crate::CopyError;
@@ -25,6 +27,7 @@ const HOST_SETTINGS: &str = "\
     *dir *_directory *_directories *_log_file pid_file socket chroot user daemonize console core_file upgrade \
     init* bootstrap tc_heuristic_recover secure_file_priv *plugin_load* plugin_maturity persist* innodb_temp_* \
     innodb_force_* innodb_read_only innodb_fast_shutdown innodb_status_* innodb_monitor_* aria_log_* \
+    innodb_ft_aux_table \
     \
     *port bind_address skip_* disable* enable_* admin_* extra_* mysqlx* ssl* tls_* require_secure_transport report_* \
     proxy_* net_* back_log *_connections max_connect_errors max_allowed_packet authentication_* auto_generate_certs \
@@ -45,8 +48,24 @@ const HOST_SETTINGS: &str = "\
 
 /// The one path that decides what an index holds.
 const STOPWORD_FILE: &str = "ft_stopword_file";
-/// Parts of the names of plugin libraries that tables and accounts depend on: engines, authentication and compression.
-const DATA_PLUGINS: [&str; 3] = ["ha_", "auth", "provider_"];
+/// The value of that setting if there is no file. As an option, it would name one.
+const NO_STOPWORD_FILE: &str = "(built-in)";
+/// The settings that decide which words a full-text index holds.
+const FULL_TEXT_SETTINGS: &str = "ft_min_word_len ft_max_word_len ft_stopword_file ngram_token_size \
+    innodb_ft_min_token_size innodb_ft_max_token_size innodb_ft_enable_stopword innodb_ft_server_stopword_table \
+    innodb_ft_user_stopword_table";
+/// Further settings that decide whether a definition or a row is accepted. A server may not say that they were chosen.
+const TABLE_SETTINGS: &str = "time_zone max_heap_table_size innodb_default_row_format innodb_file_per_table \
+    innodb_file_format innodb_large_prefix";
+
+/// The loaded libraries that tables and accounts depend on. MariaDB's compression providers have no type of their own.
+const PLUGINS: &str = "SELECT DISTINCT PLUGIN_LIBRARY FROM information_schema.PLUGINS \
+     WHERE PLUGIN_LIBRARY IS NOT NULL AND PLUGIN_STATUS = 'ACTIVE' AND (LEFT(PLUGIN_NAME, 9) = 'provider_' \
+     OR PLUGIN_TYPE IN ('AUTHENTICATION', 'STORAGE ENGINE', 'FTPARSER', 'DATA TYPE', 'FUNCTION')) ORDER BY 1";
+/// Parts of the names of such libraries, for options that no running server can be asked about.
+const DATA_PLUGINS: &str =
+    "ha_ auth provider_ type_ func_ mysql_native_password mysql_no_login parser mecab mypluglib";
+const COMPONENTS: &str = "SELECT component_urn FROM mysql.component ORDER BY component_id";
 
 /// The variables that somebody has chosen. MariaDB omits some options of the file, and MySQL 5.7 has no such list.
 const CHOSEN: &str =
@@ -60,7 +79,7 @@ const CHOSEN_MARIADB: &str = "SELECT VARIABLE_NAME FROM information_schema.SYSTE
 pub struct ServerRecord {
     /// The effective value of each setting that an option, `SET GLOBAL` or `SET PERSIST` has chosen.
     pub settings: BTreeMap<String, String>,
-    /// The plugin libraries that the options load for the data.
+    /// The plugin libraries that tables and accounts can use.
     pub plugins: Vec<String>,
     /// The global `time_zone`.
     pub time_zone: Option<String>,
@@ -72,25 +91,13 @@ impl ServerRecord {
     /// Reads the record from the node's running server.
     pub async fn read(client: &MysqlClient, mysqld: &MysqldOptions) -> Result<Self, CopyError> {
         let defaults = read_defaults(mysqld).await?;
-        let sql = |dialect: &Dialect| {
-            if dialect.has_variable_origins() {
-                format!("SHOW GLOBAL VARIABLES; {CHOSEN_MARIADB}")
-            } else if dialect.has_set_persist() {
-                format!("SHOW GLOBAL VARIABLES; {CHOSEN}")
-            } else {
-                "SHOW GLOBAL VARIABLES".to_owned()
-            }
-        };
-        let sets = client.query_once(WHAT, sql, QUERY_TIMEOUT).await?;
-        let name = |row| text(row, 0).map(|name| name.to_ascii_lowercase());
-        let variables = sets.first().into_iter().flatten().filter_map(|row| name(row).zip(text(row, 1)));
-        let mut settings: BTreeMap<_, _> = variables.collect();
-        let chosen: Vec<_> = sets.get(1).into_iter().flatten().filter_map(name).collect();
+        let ServerState { variables: mut settings, chosen, plugins, .. } =
+            ServerState::read(client, QUERY_TIMEOUT).await?;
         let time_zone = settings.get("time_zone").cloned();
         settings
             .retain(|name, value| (chosen.contains(name) || defaults.has(name)) && is_portable(name, value));
         let system_zone = Some(SystemZone::read(client).await?);
-        Ok(Self { settings, plugins: data_plugins(&defaults), time_zone, system_zone })
+        Ok(Self { settings, plugins, time_zone, system_zone })
     }
 
     /// Returns the record that the node's options and persisted variables would give a server.
@@ -113,6 +120,18 @@ impl ServerRecord {
         missing.map(|(name, value)| format!("{name}={value}")).collect()
     }
 
+    /// Records the new value of a global variable.
+    pub fn change(&mut self, name: &str, value: &str) {
+        let is_unset = if name == STOPWORD_FILE { value == NO_STOPWORD_FILE } else { value.is_empty() };
+        if name == "time_zone" {
+            self.time_zone = Some(value.to_owned());
+        } else if is_unset {
+            self.settings.remove(name);
+        } else {
+            self.settings.insert(name.to_owned(), value.to_owned());
+        }
+    }
+
     /// Returns the settings as lines of an option file. A stored record is filtered again, because the list may have
     /// grown since.
     pub(super) fn option_lines(&self) -> Result<String, CopyError> {
@@ -125,6 +144,56 @@ impl ServerRecord {
         let portable = self.settings.iter().filter(|(name, value)| is_portable(name, value));
         Ok(portable.map(|(name, value)| option_line(name, value)).collect())
     }
+}
+
+/// A running server's global variables and libraries.
+struct ServerState {
+    variables: BTreeMap<String, String>,
+    /// The variables that the server knows to have been chosen.
+    chosen: Vec<String>,
+    plugins: Vec<String>,
+    components: Vec<String>,
+}
+
+impl ServerState {
+    async fn read(client: &MysqlClient, deadline: Duration) -> Result<Self, SqlError> {
+        let sql = |dialect: &Dialect| {
+            if dialect.has_variable_origins() {
+                format!("SHOW GLOBAL VARIABLES; {PLUGINS}; {CHOSEN_MARIADB}")
+            } else if dialect.has_set_persist() {
+                format!("SHOW GLOBAL VARIABLES; {PLUGINS}; {CHOSEN}; {COMPONENTS}")
+            } else {
+                format!("SHOW GLOBAL VARIABLES; {PLUGINS}")
+            }
+        };
+        let sets = client.query_once(WHAT, sql, deadline).await?;
+        let rows = |index: usize| sets.get(index).into_iter().flatten();
+        let name = |row| text(row, 0).map(|name| name.to_ascii_lowercase());
+        Ok(Self {
+            variables: rows(0).filter_map(|row| name(row).zip(text(row, 1))).collect(),
+            plugins: rows(1).filter_map(|row| text(row, 0)).collect(),
+            chosen: rows(2).filter_map(name).collect(),
+            components: rows(3).filter_map(|row| text(row, 0)).collect(),
+        })
+    }
+}
+
+/// Reads what a replay of the server's latest transactions needs. Unlike [`ServerRecord::read`], it is cheap enough for
+/// every piece of the archive.
+pub async fn read_setup(client: &MysqlClient, deadline: Duration) -> Result<ServerSetup, SqlError> {
+    let ServerState { variables: mut settings, chosen, plugins, components } =
+        ServerState::read(client, deadline).await?;
+    settings.retain(|name, value| {
+        let is_listed =
+            is_full_text_setting(name) || TABLE_SETTINGS.split_ascii_whitespace().any(|it| it == name);
+        is_listed || chosen.contains(name) && is_portable(name, value)
+    });
+    Ok(ServerSetup { plugins, components, settings })
+}
+
+/// Returns whether a setting decides which words a full-text index holds.
+pub fn is_full_text_setting(name: &str) -> bool {
+    FULL_TEXT_SETTINGS.split_ascii_whitespace().any(|listed| listed == name)
 }
 
 /// Formats an option that a server may not know.
@@ -146,7 +215,7 @@ fn data_plugins(defaults: &Defaults) -> Vec<String> {
     let plugins =
         lists.iter().filter_map(|argument| argument.split_once('=')).flat_map(|(_, list)| list.split(';'));
     plugins
-        .filter(|plugin| DATA_PLUGINS.iter().any(|part| plugin.contains(part)))
+        .filter(|plugin| DATA_PLUGINS.split_ascii_whitespace().any(|part| plugin.contains(part)))
         .map(str::to_owned)
         .collect()
 }

@@ -16,11 +16,12 @@ use crate::task::blocking;
 use crate::{CopyError, Scratch, ScratchOptions};
 
 const USER: &str = "xenon_replay";
-const OPTIONS: [&str; 8] = [
+const OPTIONS: [&str; 9] = [
     "--relay-log=xenon-replay",
     "--read-only=ON",
     "--max-allowed-packet=1G",
     "--innodb-strict-mode=OFF",
+    "--loose-plugin-maturity=unknown",
     // `DATA DIRECTORY` and these two engines would write to the files and servers of the production cluster.
     "--loose-skip-symbolic-links",
     "--loose-federated=OFF",
@@ -85,6 +86,21 @@ impl Scratch {
             arguments.extend(MYSQL_OPTIONS);
         }
         Self::start_as(options, data.to_owned(), &arguments, (USER, Secret::from(password)), deadline).await
+    }
+
+    /// Starts a server of [`Scratch::start_for_replay`] again, with other options.
+    pub async fn restart_for_replay(
+        &mut self,
+        options: &ScratchOptions,
+        server_id: u32,
+        random: u128,
+        deadline: Duration,
+    ) -> Result<(), CopyError> {
+        self.remove_replay_account(deadline).await?;
+        self.shut_down(deadline).await?;
+        let data = self.data.clone();
+        *self = Box::pin(Self::start_for_replay(options, &data, server_id, random, deadline)).await?;
+        Ok(())
     }
 
     /// Drops the account of [`Scratch::start_for_replay`]. No client can connect afterwards.

@@ -14,6 +14,6 @@ pub use catalog::{Catalog, Gap, Idle, Span, Window, consecutive};
 pub use founding::{Founding, OwnStore, RestorePoint};
 pub use gap::{GapWatch, Supply};
 pub use position::Position;
-pub use records::{Backup, BackupInfo, Defect, Header, History, is_later_series};
+pub use records::{Backup, BackupInfo, Defect, Header, History, ServerSetup, is_later_series};
 pub use retention::{Disagreement, Expiry, agreed_keep_ms, expiries};
 pub use takeover::{Claim, Predecessor, Takeover, TakeoverWatch, silence_ms};

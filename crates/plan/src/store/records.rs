@@ -1,6 +1,7 @@
 //! The records of the store. `docs/reference/archive-format.md` specifies their stored form.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use xenon_dialect::ServerVersion;
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -71,6 +72,21 @@ pub struct Header {
     /// The latest server version that has written to the history so far. Empty if it is unknown.
     #[serde(default)]
     pub server_version: String,
+    /// The state of the writer's server when it stored a piece, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<Box<ServerSetup>>,
+}
+
+/// The state of a server that logged statements depend on, and that changes without a trace in the binary log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServerSetup {
+    /// The plugin libraries that tables and accounts can use.
+    pub plugins: Vec<String>,
+    /// The URNs of MySQL's components, in the order of their installation.
+    pub components: Vec<String>,
+    /// The global variables that do not belong to one host.
+    pub settings: BTreeMap<String, String>,
 }
 
 /// The writer's description of a backup.

@@ -18,6 +18,7 @@ use xenon_plan::archive::{Committed, Discontinuity, Succession};
 use xenon_plan::store::{GapWatch, Supply};
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_MEMBERS_MAX: usize = 16;
 const GAP_REASON: &str = "no member had these transactions in its binary logs";
 
@@ -145,7 +146,11 @@ impl Writer {
             matches!(round.role, ArchiveRole::Leader { .. }) && piece.after.contains_set(&committed.executed);
         let until_ms =
             if is_complete { committed.unix_ms } else { committed.unix_ms.min(piece.commit_us.1 / 1000) };
+        // The transactions matter more than the setup, which the next piece has too.
+        let setup = xenon_backup::read_setup(&self.context.mysql_client, SETUP_TIMEOUT).await;
+        let setup = setup.inspect_err(|error| tracing::debug!(%error, "a piece lacks the server's setup"));
         let header = Header {
+            setup: setup.ok().map(Box::new),
             transactions: piece.transactions,
             commit_us: piece.commit_us,
             ..committed.next_header(&head.last, piece.after.clone(), until_ms)
