@@ -219,6 +219,7 @@ impl Boundary {
             kind,
             is_two_phase: uses_two_phase_commit(kind, event.class, open.gtid.can_roll_back),
             changes_nothing: changes_nothing(kind, event.class, &open),
+            is_rolled_back: event.class == EventClass::Query(Query::Rollback),
             is_account_statement: kind == TransactionKind::Ddl
                 && matches!(
                     event.class,

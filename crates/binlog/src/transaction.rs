@@ -14,6 +14,8 @@ pub struct Transaction {
     pub is_two_phase: bool,
     /// The transaction changes no visible rows: it is empty, or a statement such as FLUSH.
     pub changes_nothing: bool,
+    /// The transaction ends with `ROLLBACK`. MariaDB logs that after `CREATE TEMPORARY TABLE`, and its replicas do not.
+    pub is_rolled_back: bool,
     /// The transaction is one statement that manages accounts, roles or privileges.
     pub is_account_statement: bool,
     /// Some events are compressed (`binlog_transaction_compression`, `log_bin_compress`), so their effect is unknown.

@@ -15,6 +15,7 @@ use xenon_gtid::{Gtid, GtidSet};
 use xenon_mysqld::{DiskError, LogCursor, Unarchived};
 use xenon_plan::LogPaths;
 use xenon_plan::archive::{Committed, Discontinuity};
+use xenon_plan::store::Header;
 
 const FIXTURES: [&str; 3] = ["binlog", "mariadb-10.11/bin", "mariadb-11.8/bin"];
 
@@ -70,7 +71,8 @@ impl Logs {
             server_uuid: None,
         };
         let committed = Committed { executed: self.first(committed), ..Committed::default() };
-        self.cursor.find(&paths, &self.first(archived), &committed)
+        let last = Header { after: self.first(archived), ..Header::default() };
+        self.cursor.find(&paths, &last, &committed)
     }
 }
 

@@ -1,21 +1,30 @@
 //! The rounds of the archive, scheduled backups, retention, and a staging copy that waits for the store.
 
-use super::{Entry, Store, StoredHistory};
+use super::{Entry, Store, StoredHistory, pieces};
 use crate::invariants::restorable_points;
 use crate::mutants::Mutant;
+use crate::mysqld::Tx;
 use crate::world::World;
 use crate::world::queue::{SECOND, Us};
 use xenon_gtid::GtidSet;
-use xenon_plan::archive::{Committed, Succession, logged_form};
+use xenon_plan::archive::{Committed, HistoryEnd, Succession, logged_form};
 use xenon_plan::backup_schedule::{Fitness, Worker, backup_due};
 use xenon_plan::store::{
-    Backup, BackupInfo, Catalog, Claim, Expiry, Founding, Idle, OwnStore, Predecessor, Supply, Takeover,
-    TakeoverWatch, expiries, silence_ms,
+    Backup, BackupInfo, Catalog, Claim, Expiry, Founding, Header, Idle, OwnStore, Position, Predecessor,
+    Supply, Takeover, TakeoverWatch, expiries, silence_ms,
 };
 
 const INTERVAL: Us = SECOND;
 const EVERY_MS: u64 = 4_000;
 const KEEP_MS: u64 = 9_000;
+
+/// The result of a round.
+struct Round {
+    /// The index of the cluster's history.
+    history: usize,
+    /// The index of the history that the round has ended, and the reason.
+    end: Option<(usize, HistoryEnd)>,
+}
 
 impl World {
     /// Runs a round of every leader, once per interval.
@@ -29,7 +38,11 @@ impl World {
         for at in 0..self.nodes.len() {
             let committed = self.nodes[at].agent.as_ref().and_then(|agent| agent.node.committed().cloned());
             let Some(committed) = committed else { continue };
-            let Some(history) = self.store.archive(now, &committed) else { continue };
+            let binlog = &self.nodes[at].mysqld.binlog;
+            let Some(Round { history, end }) = self.store.archive(now, &committed, binlog) else { continue };
+            if let Some((ended, why)) = end {
+                self.check_end(at, ended, why);
+            }
             if self.back_up(at, history, &committed) {
                 self.expire(&committed);
                 self.check_windows();
@@ -138,33 +151,25 @@ fn predecessor(stored: &StoredHistory) -> Predecessor {
 }
 
 impl Store {
-    /// Extends the cluster's history to a committed position. Returns the history's index if that has succeeded.
-    fn archive(&mut self, now: Us, committed: &Committed) -> Option<usize> {
+    /// Extends the cluster's history to a committed position, from the leader's `binlog`. Returns `None` after a failure.
+    fn archive(&mut self, now: Us, committed: &Committed, binlog: &[Tx]) -> Option<Round> {
         if !self.answers(now) {
             return None;
         }
-        let own = self.histories.iter().rposition(|stored| stored.history.cluster == committed.cluster);
-        let last = own.map(|at| self.histories[at].last());
-        let (at, last) = match own.zip(last).map(|(at, last)| (committed.succession(&last), at, last)) {
-            Some((Succession::Deposed, ..)) => return None,
-            Some((Succession::Continue, at, last)) => (at, last),
-            Some((Succession::Fork | Succession::Upgrade, ..)) | None => {
-                let parent = own.map(|at| self.histories[at].history.id.clone());
-                let history =
-                    committed.new_history(self.histories.last().map(|stored| &stored.history), parent);
-                self.histories.push(StoredHistory {
-                    history,
-                    entries: Default::default(),
-                    backups: Vec::new(),
-                    idle: None,
-                });
-                return Some(self.histories.len() - 1);
-            }
+        let Some(at) = self.histories.iter().rposition(|stored| stored.history.cluster == committed.cluster)
+        else {
+            return Some(self.begin(committed, binlog, None));
         };
+        let last = self.histories[at].last();
+        match committed.succession(&last) {
+            Succession::Deposed => return None,
+            Succession::End(why) => return Some(self.begin(committed, binlog, Some((at, why)))),
+            Succession::Continue => {}
+        }
         self.gap.on_archived(&last.after);
-        if last.after == committed.executed {
+        if Position::of(&last.after).covers(&committed.executed) {
             self.histories[at].idle = Some(Idle { after: last.after, complete_until_ms: committed.unix_ms });
-            return Some(at);
+            return Some(Round { history: at, end: None });
         }
         let supply = [Supply::Never, Supply::Later, Supply::Running][self.rng.index(3)];
         let is_gap = self.lacks_logs && !self.gap.waits(supply, &committed.executed, now / 1000);
@@ -172,9 +177,32 @@ impl Store {
             return None;
         }
         self.lacks_logs = false;
-        let header = committed.next_header(&last, committed.executed.clone(), committed.unix_ms);
-        self.histories[at].entries.insert(header.number, Entry { header, is_gap });
-        Some(at)
+        let header = if is_gap {
+            committed.next_header(&last, last.after.union(&committed.executed), committed.unix_ms)
+        } else if let Some((after, required)) = pieces::read(&last, committed, binlog) {
+            Header { required, ..committed.next_header(&last, after, committed.unix_ms) }
+        } else {
+            return Some(self.begin(committed, binlog, Some((at, HistoryEnd::Diverged))));
+        };
+        let stored = &mut self.histories[at];
+        stored.note(committed, binlog, is_gap);
+        stored.entries.insert(header.number, Entry { header, is_gap });
+        Some(Round { history: at, end: None })
+    }
+
+    fn begin(&mut self, committed: &Committed, binlog: &[Tx], end: Option<(usize, HistoryEnd)>) -> Round {
+        let parent = end.map(|(at, _)| self.histories[at].history.id.clone());
+        let mut stored = StoredHistory {
+            history: committed.new_history(self.histories.last().map(|stored| &stored.history), parent),
+            entries: Default::default(),
+            backups: Vec::new(),
+            idle: None,
+            rows: GtidSet::new(),
+            unread: GtidSet::new(),
+        };
+        stored.note(committed, binlog, true);
+        self.histories.push(stored);
+        Round { history: self.histories.len() - 1, end }
     }
 
     /// Deletes in the product's order, and returns whether every request has succeeded.

@@ -2,10 +2,12 @@
 //! `xenon_plan::backup_schedule`. The store never delays a node, so it does not change the rest of a run.
 
 mod agents;
+mod pieces;
 
 use crate::rng::Rng;
 use crate::world::queue::{SECOND, Us};
 use std::collections::BTreeMap;
+use xenon_gtid::GtidSet;
 use xenon_plan::backup_schedule::{Attempts, Task};
 use xenon_plan::store::{
     Backup, Catalog, Claim, Defect, GapWatch, Header, History, Idle, Span, TakeoverWatch, consecutive,
@@ -28,6 +30,10 @@ pub(crate) struct StoredHistory {
     pub(crate) entries: BTreeMap<u64, Entry>,
     pub(crate) backups: Vec<Backup>,
     idle: Option<Idle>,
+    /// The exact set of the history's transactions that change rows.
+    rows: GtidSet,
+    /// The other transactions of its start and its gaps. No writer has read them, so they count as changes.
+    unread: GtidSet,
 }
 
 impl StoredHistory {

@@ -10,7 +10,8 @@ use std::time::Duration;
 use xenon_binlog::{LogKind, Scan, Transaction, TransactionKind, add_received, preamble_end};
 use xenon_gtid::GtidSet;
 use xenon_plan::LogPaths;
-use xenon_plan::archive::{Committed, Discontinuity, check_continuity};
+use xenon_plan::archive::{Chain, Committed, Discontinuity, Logged, Place};
+use xenon_plan::store::{Header, Position};
 
 use super::Budget;
 use super::files::{check_deadline, previous, read_index};
@@ -45,6 +46,8 @@ pub struct LogPiece {
     range: Range<u64>,
     /// The position of the archive with this piece.
     pub after: GtidSet,
+    /// See [`Header::required`].
+    pub required: Option<GtidSet>,
     /// The number of transactions.
     pub transactions: u64,
     /// The earliest and the latest commit time, in Unix microseconds.
@@ -70,13 +73,14 @@ pub struct LogCursor {
 }
 
 impl LogCursor {
-    /// Finds the committed transactions that follow `archived`. Blocking.
+    /// Finds the committed transactions that follow the entry `last`. Blocking.
     pub fn find(
         &mut self,
         paths: &LogPaths,
-        archived: &GtidSet,
+        last: &Header,
         committed: &Committed,
     ) -> Result<Unarchived, DiskError> {
+        let archived = &last.after;
         let budget = Budget::new(LIMITS);
         let Some(index) = &paths.binlog_index else { return Ok(Unarchived::Broken(Discontinuity::Missing)) };
         let (files, mut is_last, mut unread) = (read_index(index, &paths.data_dir)?, true, Vec::new());
@@ -92,17 +96,19 @@ impl LogCursor {
                 }
                 Err(error) => return Err(error),
             };
-            if archived.contains_set(&committed.executed) {
+            if Position::of(archived).covers(&committed.executed) {
                 return Ok(Unarchived::Nothing);
             }
             if !archived.contains_set(&committed.purged) {
                 break;
             }
-            if archived.contains_set(&before) {
+            if Position::of(archived).covers(&before) {
                 // Start in the file of the last archived transaction, because a change without a GTID may follow it.
                 let has_archived = !before.union(&committed.purged).contains_set(archived);
-                unread.push((path, Selection::new(archived, &committed.executed, before), is_last));
-                if has_archived {
+                // An earlier file has transactions that the archive has passed over. They must have no effect.
+                let follows_unarchived = !archived.contains_set(&before);
+                unread.push((path, Selection::new(last, &committed.executed, before), is_last));
+                if has_archived && !follows_unarchived {
                     break;
                 }
             }
@@ -154,7 +160,8 @@ impl LogCursor {
             }
             at += buffer.len() as u64;
         }
-        let Selection { range, logged, after, transactions, commit_us, broken, is_closed, .. } = selection;
+        let Selection { range, logged, chain, transactions, commit_us, broken, is_closed, .. } = selection;
+        let (after, required) = chain.finish(selection.committed);
         let start = (range.start, logged.intersect(selection.archived));
         *self = LogCursor {
             preamble: preamble.clone(),
@@ -167,6 +174,7 @@ impl LogCursor {
                 preamble,
                 range,
                 after,
+                required,
                 transactions,
                 commit_us,
             })),
@@ -195,7 +203,7 @@ struct Selection<'a> {
     archived: &'a GtidSet,
     committed: &'a GtidSet,
     logged: GtidSet,
-    after: GtidSet,
+    chain: Chain,
     range: Range<u64>,
     transactions: u64,
     commit_us: (u64, u64),
@@ -204,16 +212,15 @@ struct Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    fn new(archived: &'a GtidSet, committed: &'a GtidSet, logged: GtidSet) -> Self {
-        let (after, commit_us) = (archived.clone(), (u64::MAX, 0));
+    fn new(last: &'a Header, committed: &'a GtidSet, logged: GtidSet) -> Self {
         Self {
-            archived,
+            archived: &last.after,
             committed,
             logged,
-            after,
+            chain: Chain::after(last),
             range: 0..0,
             transactions: 0,
-            commit_us,
+            commit_us: (u64::MAX, 0),
             broken: None,
             is_closed: false,
         }
@@ -228,7 +235,10 @@ impl<'a> Selection<'a> {
             self.broken = Some(Discontinuity::Missing);
             return;
         };
-        let is_archived = self.archived.contains(&gtid);
+        let has_effect = !transaction.changes_nothing && !transaction.is_rolled_back;
+        let next = Logged { gtid, has_effect, before: &self.logged };
+        let place = self.chain.place(next, self.committed);
+        let is_archived = place == Place::Archived;
         if is_archived && self.transactions == 0 {
             add_received(&mut self.logged, gtid);
             (self.range, self.broken) = (transaction.end..transaction.end, None);
@@ -239,7 +249,10 @@ impl<'a> Selection<'a> {
             return;
         }
         let incident = (transaction.kind == TransactionKind::Incident).then_some(Discontinuity::Missing);
-        self.broken = self.broken.or(incident).or(check_continuity(&self.logged, gtid, &self.after).err());
+        self.broken = self.broken.or(incident);
+        if let Place::Broken(why) = place {
+            self.broken.get_or_insert(why);
+        }
         if self.broken.is_some() {
             return;
         }
@@ -248,11 +261,11 @@ impl<'a> Selection<'a> {
         }
         self.range.end = transaction.end;
         self.transactions += 1;
+        self.chain.push(next);
         add_received(&mut self.logged, gtid);
-        add_received(&mut self.after, gtid);
         let (time, (earliest, latest)) = (transaction.original_commit_us, self.commit_us);
         self.commit_us = (earliest.min(time), latest.max(time));
         self.is_closed =
-            self.range.end - self.range.start >= PIECE_BYTES || self.after.contains_set(self.committed);
+            self.range.end - self.range.start >= PIECE_BYTES || self.chain.has_reached(self.committed);
     }
 }

@@ -162,6 +162,10 @@ impl Archive {
                 self.hold.on_archived(&archived);
                 (self.status.history, self.status.archived) = (Some(history), archived);
             }
+            ArchiveEvent::Ended { history, next, why } => out.log_warning(format!(
+                "history {history} of the archive has ended: {why}. Later times are restorable from the first backup \
+                 of history {next} on, and earlier ones with --history {history}"
+            )),
             ArchiveEvent::Gap(missing) => {
                 self.status.gaps += 1;
                 out.log_warning(format!(

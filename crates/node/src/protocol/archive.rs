@@ -4,7 +4,7 @@ use xenon_api::ArchiveProblem;
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
 use xenon_plan::LogPaths;
-use xenon_plan::archive::Committed;
+use xenon_plan::archive::{Committed, HistoryEnd};
 
 /// A request to extend the archive from the local binary logs. Only one round runs at a time.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +41,15 @@ pub enum ArchiveEvent {
         history: String,
         /// The position at its end.
         archived: GtidSet,
+    },
+    /// This node has begun a history after another one.
+    Ended {
+        /// The ID of the history that has ended.
+        history: String,
+        /// The ID of the new one.
+        next: String,
+        /// The reason.
+        why: HistoryEnd,
     },
     /// This node has recorded a gap with these transactions.
     Gap(GtidSet),

@@ -1,14 +1,16 @@
 //! Decisions of the continuous archive: whether a leader continues a history (A4), and whether a log continues it (A2).
 
+mod chain;
 mod hold;
 #[cfg(test)]
 mod tests;
 
+pub use chain::{Chain, Discontinuity, Logged, Place};
 pub use hold::ArchiveHold;
 
 use crate::store::{Header, History, is_later_series};
 use serde::{Deserialize, Serialize};
-use xenon_gtid::{Gtid, GtidSet, Uuid, mariadb};
+use xenon_gtid::{GtidSet, Uuid, mariadb};
 
 /// A1: a position of the primary that every later leader will have.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,13 +42,30 @@ pub fn logged_form(set: &GtidSet) -> GtidSet {
 pub enum Succession {
     /// The leader appends to the history.
     Continue,
-    /// The leader's data differs from the archived data, so it begins a new history.
-    Fork,
-    /// The leader's server is of a later series, whose statements an older backup's server may reject. It begins a new
-    /// history.
-    Upgrade,
+    /// The leader begins a new history.
+    End(HistoryEnd),
     /// A later leader has written to the history, so this leader writes nothing.
     Deposed,
+}
+
+/// The reason why a history ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum HistoryEnd {
+    /// C6.
+    #[error("an election was forced, and the new primary may lack archived transactions")]
+    Forced,
+    /// The leader's position lacks a part of the archive.
+    #[error("the primary lacks archived transactions")]
+    Lacking,
+    /// See [`Discontinuity::Diverged`].
+    #[error("the primary's binary log has other transactions than the archive")]
+    Diverged,
+    /// The server of an older backup may reject the new statements.
+    #[error("the primary's server is of a later series")]
+    Upgrade,
+    /// A4.4.
+    #[error("this cluster was made from its data, and has taken over the store")]
+    Takeover,
 }
 
 impl Committed {
@@ -54,10 +73,12 @@ impl Committed {
     pub fn succession(&self, last: &Header) -> Succession {
         if last.term > self.term {
             Succession::Deposed
-        } else if last.term < self.forced_in || !self.executed.contains_set(&last.after) {
-            Succession::Fork
+        } else if last.term < self.forced_in {
+            Succession::End(HistoryEnd::Forced)
+        } else if !self.executed.contains_set(last.required()) {
+            Succession::End(HistoryEnd::Lacking)
         } else if is_later_series(&self.server_version, &last.server_version) {
-            Succession::Upgrade
+            Succession::End(HistoryEnd::Upgrade)
         } else {
             Succession::Continue
         }
@@ -91,31 +112,5 @@ impl Committed {
             server_version: self.server_version.clone(),
             ..History::default()
         }
-    }
-}
-
-/// The reason why a server's logs cannot extend the archive.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Discontinuity {
-    /// The next transactions were purged, precede the server's copy, or were never logged.
-    Missing,
-    /// The log has another transaction in place of an archived one.
-    Diverged,
-}
-
-/// Checks that `next`, which follows `logged` in a server's log, directly follows the archive.
-///
-/// MySQL's sets show every hole. A MariaDB GTID stands for all lower numbers of its server, and the numbers jump with
-/// each term, so only the preceding transaction proves continuity.
-pub fn check_continuity(logged: &GtidSet, next: Gtid, archived: &GtidSet) -> Result<(), Discontinuity> {
-    let Some((domain, _)) = mariadb::server_of(&next.uuid) else { return Ok(()) };
-    let last =
-        |set| mariadb::last_of_domains(set).into_iter().find(|it| it.domain == domain).map(|it| it.number);
-    let end = last(archived).unwrap_or(0);
-    match last(logged) {
-        _ if next.number == end + 1 => Ok(()),
-        Some(previous) if previous == end => Ok(()),
-        Some(_) => Err(Discontinuity::Diverged),
-        None => Err(Discontinuity::Missing),
     }
 }

@@ -63,6 +63,9 @@ pub struct Header {
     pub before: GtidSet,
     /// The transactions up to the end of the entry.
     pub after: GtidSet,
+    /// The part of `after` that every server with this data has logged, if that is not all of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub required: Option<GtidSet>,
     /// The number of transactions in a piece.
     pub transactions: u64,
     /// The earliest and the latest commit time in a piece, in Unix microseconds.
@@ -75,6 +78,13 @@ pub struct Header {
     /// The state of the writer's server when it stored a piece, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<Box<ServerSetup>>,
+}
+
+impl Header {
+    /// Returns the transactions that a leader must have to continue after this entry (A4).
+    pub fn required(&self) -> &GtidSet {
+        self.required.as_ref().unwrap_or(&self.after)
+    }
 }
 
 /// The state of a server that logged statements depend on, and that changes without a trace in the binary log.

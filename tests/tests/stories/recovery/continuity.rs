@@ -3,7 +3,7 @@
 use super::mariadb_options;
 use super::shop::Shop;
 use anyhow::{Context, Result, ensure};
-use xenon_api::{ArchiveCause, ArchiveStatus};
+use xenon_api::{ArchiveCause, ArchiveStatus, NodeStatus};
 use xenon_testkit::{Flavor, LocalCluster, Minio};
 use xenon_tests::archive::{self, Catalog, Store};
 use xenon_tests::{HEALS, REBUILT, Story, options_of, wait_for_success};
@@ -49,8 +49,59 @@ async fn forced_majority_leaves_the_degraded_primarys_history(shop: &mut Shop) -
     command(shop, survivor, &["cluster", "force-majority", "--confirm", endpoint]).await?;
     shop.add_orders().await?;
     archive::wait_until_restorable(&shop.cluster).await?;
+    let reason = "history 1 of the archive has ended: an election was forced";
+    ensure!(
+        shop.events(survivor).await?.iter().any(|event| event.text.contains(reason)),
+        "no event says why"
+    );
     shop.expect_restored(&[], &shop.orders).await?;
     shop.expect_restored(&["--history", history.to_string().trim_matches('"')], &with_lost_orders).await
+}
+
+/// Each of these gets a GTID in the primary's binary log, and in no replica's.
+const UNLOGGED_BY_REPLICAS: [&str; 2] = [
+    "BEGIN; INSERT INTO app.orders VALUES (0); CREATE TEMPORARY TABLE app.work (i INT); ROLLBACK",
+    "SET binlog_format = STATEMENT; DELETE FROM app.orders WHERE id = 0",
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gtids_that_only_the_primary_logs_keep_the_history() -> Result<()> {
+    let store = Store::directory()?;
+    let mut shop = Shop::start(mariadb_options(3)?, &store).await?;
+    let history = Catalog::read(&shop.cluster).await?.history;
+    let mut points = Vec::new();
+    for statement in UNLOGGED_BY_REPLICAS {
+        let first = shop.primary().await?;
+        shop.run_on(first, statement).await?;
+        for target in [(first + 1) % 3, first] {
+            command(&shop, target, &["switchover", &shop.cluster.node(target)?.endpoint, "--yes"]).await?;
+            shop.add_orders().await?;
+            points.push((archive::mark(&shop.cluster).await?.before(), shop.orders.clone()));
+        }
+    }
+    let catalog = Catalog::read(&shop.cluster).await?;
+    ensure!(
+        catalog.history == history && catalog.gaps.is_empty() && catalog.backups.len() == 1,
+        "{catalog:?}"
+    );
+    for (point, orders) in [&points[0], &points[points.len() - 1]] {
+        shop.expect_restored(&[point], orders).await?;
+    }
+
+    // The archive now ends with such a GTID, and the next leader's log does not.
+    let first = shop.primary().await?;
+    shop.run_on(first, UNLOGGED_BY_REPLICAS[0]).await?;
+    let now_ms = jiff::Timestamp::now().as_millisecond().cast_unsigned();
+    let has_passed =
+        |status: &NodeStatus| status.archive.as_ref().is_some_and(|it| it.until_unix_ms > Some(now_ms));
+    shop.wait_for_status(first, "the rollback is archived", has_passed).await?;
+    shop.expect_restored(&[], &shop.orders).await?;
+    let target = (first + 1) % 3;
+    command(&shop, target, &["switchover", &shop.cluster.node(target)?.endpoint, "--yes"]).await?;
+    archive::mark(&shop.cluster).await?;
+    let catalog = Catalog::read(&shop.cluster).await?;
+    ensure!(catalog.history == history && catalog.gaps.is_empty(), "{catalog:?}");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

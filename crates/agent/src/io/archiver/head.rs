@@ -1,13 +1,14 @@
 //! A4: finds the end of the history that a cluster appends to, or begins a new history.
 
-use super::Failure;
+use super::{Context, Failure, report};
+use std::sync::Arc;
 use std::time::Duration;
-use xenon_archive::{Archive, Claim, Header, History, Position, Predecessor, silence_ms};
+use xenon_archive::{Archive, Claim, Created, Header, History, Position, Predecessor, silence_ms};
 use xenon_gtid::{GtidSet, mariadb};
 use xenon_mysqld::{DiskError, gtids_before_file, log_files};
-use xenon_node::ArchiveRound;
+use xenon_node::{ArchiveEvent, ArchiveRound};
 use xenon_plan::LogPaths;
-use xenon_plan::archive::Succession;
+use xenon_plan::archive::HistoryEnd;
 use xenon_plan::store::{Takeover, TakeoverWatch};
 
 const DISK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,14 +31,19 @@ impl Head {
 
 /// Chooses a leader's history.
 pub(super) struct HeadFinder {
+    context: Arc<Context>,
     /// This node's `backup.archive-interval`.
     interval_ms: u64,
     takeover: TakeoverWatch,
 }
 
 impl HeadFinder {
-    pub(super) fn new(interval_ms: u64) -> Self {
-        Self { interval_ms, takeover: TakeoverWatch::default() }
+    pub(super) fn new(context: Arc<Context>) -> Self {
+        Self {
+            interval_ms: context.config.backup.archive_interval_ms,
+            context,
+            takeover: TakeoverWatch::default(),
+        }
     }
 
     /// Returns the cluster's newest history. Begins one if there is none, or if the newest is `abandoned`.
@@ -45,16 +51,15 @@ impl HeadFinder {
         &mut self,
         store: &Archive,
         round: &ArchiveRound,
-        abandoned: Option<&Head>,
+        abandoned: Option<(&Head, HistoryEnd)>,
     ) -> Result<Head, Failure> {
         let committed = &round.committed;
-        let follows_upgrade =
-            abandoned.is_some_and(|head| committed.succession(&head.last) == Succession::Upgrade);
+        let why = abandoned.map_or(HistoryEnd::Takeover, |(_, why)| why);
         let mut histories = store.histories().await?;
         loop {
             let (parent, overlaps_parent) =
                 match histories.iter().rfind(|history| history.cluster == committed.cluster) {
-                    Some(own) if abandoned.is_none_or(|head| head.history != own.id) => {
+                    Some(own) if abandoned.is_none_or(|(head, _)| head.history != own.id) => {
                         return Head::read(store, own).await;
                     }
                     Some(own) => (Some(own.id.clone()), false),
@@ -62,12 +67,17 @@ impl HeadFinder {
                 };
             let history = History {
                 interval_ms: self.interval_ms,
-                follows_upgrade,
+                follows_upgrade: why == HistoryEnd::Upgrade,
                 overlaps_parent,
                 ..committed.new_history(histories.last(), parent)
             };
             // Another writer may take the ID first, so the stored record decides.
-            store.create_history(&history).await?;
+            if store.create_history(&history).await? == Created::Stored
+                && let Some(ended) = history.parent.clone()
+            {
+                let event = ArchiveEvent::Ended { history: ended, next: history.id.clone(), why };
+                report(&self.context, event).await;
+            }
             histories.push(store.history(&history.id).await?);
         }
     }

@@ -14,7 +14,7 @@ use xenon_election::NodeId;
 use xenon_gtid::Uuid;
 use xenon_mysqld::{LogCursor, LogPiece, Unarchived};
 use xenon_node::{ArchiveEvent, ArchiveRole, ArchiveRound};
-use xenon_plan::archive::{Committed, Discontinuity, Succession};
+use xenon_plan::archive::{Committed, Discontinuity, HistoryEnd, Succession};
 use xenon_plan::store::{GapWatch, Supply};
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -40,7 +40,7 @@ impl Writer {
     pub(super) fn new(context: Arc<Context>, event_loop: Handle) -> Writer {
         Writer {
             store: context.store.subscribe(),
-            finder: HeadFinder::new(context.config.backup.archive_interval_ms),
+            finder: HeadFinder::new(Arc::clone(&context)),
             context,
             event_loop,
             head: None,
@@ -89,17 +89,18 @@ impl Writer {
         let committed = &round.committed;
         while self.read_next(head).await? {}
         loop {
-            let found = match committed.succession(&head.last) {
+            match committed.succession(&head.last) {
                 Succession::Deposed => return Err(Failure::Deposed(head.last.term)),
-                Succession::Fork | Succession::Upgrade => Ok(Unarchived::Broken(Discontinuity::Diverged)),
-                Succession::Continue => {
-                    let (history, archived) = (head.history.clone(), head.last.after.clone());
-                    report(&self.context, ArchiveEvent::Advanced { history, archived }).await;
-                    self.gap.on_archived(&head.last.after);
-                    self.cursor.find(&round.paths, &head.last.after, committed)
+                Succession::End(why) => {
+                    self.end_history(head, round, why).await?;
+                    continue;
                 }
-            };
-            match found {
+                Succession::Continue => {}
+            }
+            let (history, archived) = (head.history.clone(), head.last.after.clone());
+            report(&self.context, ArchiveEvent::Advanced { history, archived }).await;
+            self.gap.on_archived(&head.last.after);
+            match self.cursor.find(&round.paths, &head.last, committed) {
                 Ok(Unarchived::Piece(piece)) => self.append(head, round, *piece).await?,
                 Ok(Unarchived::Nothing) => {
                     if head.last.complete_until_ms < committed.unix_ms {
@@ -109,8 +110,7 @@ impl Writer {
                     return Ok(Some(committed.unix_ms));
                 }
                 Ok(Unarchived::Broken(Discontinuity::Diverged)) => {
-                    *head = self.finder.find(&head.store, round, Some(head)).await?;
-                    self.gap = GapWatch::default();
+                    self.end_history(head, round, HistoryEnd::Diverged).await?;
                 }
                 Ok(Unarchived::Pending) if self.waits(Supply::Later, committed) => return Ok(None),
                 Ok(Unarchived::Pending | Unarchived::Broken(Discontinuity::Missing)) => {
@@ -126,13 +126,24 @@ impl Writer {
         }
     }
 
+    async fn end_history(
+        &mut self,
+        head: &mut Head,
+        round: &ArchiveRound,
+        why: HistoryEnd,
+    ) -> Result<(), Failure> {
+        *head = self.finder.find(&head.store, round, Some((head, why))).await?;
+        self.gap = GapWatch::default();
+        Ok(())
+    }
+
     async fn supply(&mut self, round: &ArchiveRound, history: &str) -> Result<(), Failure> {
         let store = Archive::open(&self.location()).await?;
         let history = store.history(history).await?;
         let mut head = Head::read(&store, &history).await?;
         while history.cluster == round.committed.cluster && head.last.term <= round.committed.term {
             let found =
-                self.cursor.find(&round.paths, &head.last.after, &round.committed).map_err(Failure::Logs)?;
+                self.cursor.find(&round.paths, &head.last, &round.committed).map_err(Failure::Logs)?;
             let Unarchived::Piece(piece) = found else { break };
             self.append(&mut head, round, *piece).await?;
         }
@@ -151,6 +162,7 @@ impl Writer {
         let setup = setup.inspect_err(|error| tracing::debug!(%error, "a piece lacks the server's setup"));
         let header = Header {
             setup: setup.ok().map(Box::new),
+            required: piece.required.clone(),
             transactions: piece.transactions,
             commit_us: piece.commit_us,
             ..committed.next_header(&head.last, piece.after.clone(), until_ms)
@@ -174,7 +186,8 @@ impl Writer {
         if self.waits(supply, committed) {
             return Err(Failure::AwaitsMember);
         }
-        let header = committed.next_header(&head.last, committed.executed.clone(), committed.unix_ms);
+        let after = head.last.after.union(&committed.executed);
+        let header = committed.next_header(&head.last, after, committed.unix_ms);
         head.store.append_gap(&head.history, header, GAP_REASON).await?;
         self.require_next(head).await
     }
