@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use xenon_plan::HostError;
+use xenon_plan::repeat::Circumstances;
 
 use xenon_binlog::add_received;
 use xenon_gtid::{Count, GtidSet};
@@ -34,6 +35,8 @@ pub struct OldData {
     pub reason: String,
     /// The reason for dropping the transactions, as a sentence.
     pub why: String,
+    /// The facts that decide which of the transactions may be repeated.
+    pub circumstances: Circumstances,
 }
 
 /// The reason why the transactions of old data cannot be saved.
@@ -140,11 +143,9 @@ fn keep(old: &OldData, tail: &BinlogTail, bytes_max: u64) -> Result<PathBuf, Qua
         why: old.why.clone(),
         node: old.node.clone(),
         server_uuid: uuid.map_or_else(|| "unknown".to_owned(), |uuid| uuid.to_string()),
-        told_ok: "Clients may have seen them as committed: most often they were written on this server while another one \
-                  was the primary, or before a forced election or the promotion of another site"
-            .to_owned(),
     };
-    Ok(quarantine_tail(&old.meta_dir, tail, dropped).map_err(HostError::of)?)
+    let evidence = old.circumstances.evidence(&tail.preceding);
+    Ok(quarantine_tail(&old.meta_dir, tail, dropped, &evidence).map_err(HostError::of)?)
 }
 
 async fn run_blocking<T: Send + 'static>(
@@ -188,6 +189,7 @@ mod tests {
             node: "n".to_owned(),
             reason: "rebuild".to_owned(),
             why: String::new(),
+            circumstances: Circumstances::default(),
         }
     }
 

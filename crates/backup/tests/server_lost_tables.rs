@@ -28,6 +28,7 @@ async fn old_data_of(server: &Server, files: &[&str]) -> OldData {
         node: "n1".to_owned(),
         reason: "rebuild".to_owned(),
         why: "a test".to_owned(),
+        circumstances: Default::default(),
     }
 }
 

@@ -35,6 +35,7 @@ pub struct ChangedTables {
     seen_bytes: u64,
     tables: BTreeSet<(String, String)>,
     packed: Vec<CompressedPayload>,
+    last_savepoint: Vec<u8>,
     incomplete: bool,
 }
 
@@ -99,6 +100,11 @@ impl ChangedTables {
             self.event = Some(event);
             return;
         }
+        if event.kind == EventKind::QUERY
+            && let Some(name) = query::savepoint(&event.buffered)
+        {
+            self.last_savepoint = name.to_vec();
+        }
         let understood = match event.kind {
             EventKind::TABLE_MAP => table(&event.buffered).map(|table| self.add(table)),
             EventKind::PAYLOAD => {
@@ -124,6 +130,12 @@ impl ChangedTables {
     #[must_use]
     pub fn tables(&self) -> &BTreeSet<(String, String)> {
         &self.tables
+    }
+
+    /// Returns the bytes that begin with the last savepoint's name. A quote and a checksum may follow the name.
+    #[must_use]
+    pub fn last_savepoint(&self) -> &[u8] {
+        &self.last_savepoint
     }
 
     /// Returns the payloads to decompress and feed to another collector. They contain events without checksums.

@@ -31,7 +31,7 @@ pub(crate) fn kept_data(status: &NodeStatus) -> impl Iterator<Item = Finding> {
         let path = path.display().to_string();
         let what = match commits {
             Some(commits) => format!(
-                "had {commits}. They are kept in {path}, and summary.txt there shows how to repeat them"
+                "had {commits}. They are kept in {path}, and summary.txt there says which of them to repeat, and how"
             ),
             None => format!(
                 "keeps its data from before a rebuild in {path}, which may have rows that the cluster lacks"

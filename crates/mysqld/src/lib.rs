@@ -53,7 +53,7 @@ pub use process::space_wait::sleeps_for_disk_space;
 pub use process::start::{holds_data, holds_databases, run_as_user};
 pub use process::watch::{DetectedBy, DetectedExit, Mysqld};
 pub use process::{MysqldOptions, find_mysqld};
-pub use quarantine::summary::{Dropped, DroppedTransaction, QuarantineSummary, describe_kind};
+pub use quarantine::summary::{Dropped, DroppedTransaction, QuarantineSummary, Repeat, describe_kind};
 pub use quarantine::{
     QuarantineError, REWIND_REASON, quarantine_root, quarantine_tail, quarantine_usage, quarantined_commits,
     read_summary, rewound_gtids,

@@ -3,6 +3,7 @@
 //! Each drop gets a directory in `<raft.meta-datadir>/quarantine`, named after its time and reason. The name ends in
 //! `.part` until all files are durable. The agent removes only such partial directories; operators delete the others.
 
+mod repeat;
 pub(crate) mod summary;
 
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -13,11 +14,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use xenon_gtid::GtidSet;
 use xenon_plan::lost_commits::LostCommits;
+use xenon_plan::repeat::Evidence;
 
 use crate::BinlogTail;
 use crate::changed_tables::changed_tables;
 use crate::quarantine::summary::{
-    Dropped, DroppedTransaction, QuarantineSummary, compact_time, describe_kind, readable, text,
+    Dropped, DroppedTransaction, QuarantineSummary, Repeat, compact_time, describe_kind, readable, text,
+    told_ok,
 };
 
 const DIR: &str = "quarantine";
@@ -66,6 +69,7 @@ pub fn quarantine_tail(
     meta_dir: &Path,
     tail: &BinlogTail,
     dropped: Dropped,
+    evidence: &Evidence,
 ) -> Result<PathBuf, QuarantineError> {
     let root = quarantine_root(meta_dir);
     make_dir(&root)?;
@@ -73,7 +77,7 @@ pub fn quarantine_tail(
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let (part, dir) = unused_name(&root, &format!("{}-{}", compact_time(now), dropped.reason))?;
     make_dir(&part)?;
-    let kept = fill(&part, tail, dropped, now);
+    let kept = fill(&part, tail, dropped, evidence, now);
     if let Err(error) = kept.and_then(|()| sync_dir(&part)) {
         let _ = std::fs::remove_dir_all(&part);
         return Err(error);
@@ -111,8 +115,7 @@ pub fn rewound_gtids(meta_dir: &Path) -> GtidSet {
     rewinds.fold(GtidSet::new(), |all, summary| all.union(&summary.gtids))
 }
 
-/// Returns the directories with commits that clients may have seen, the newest first. No client has seen those of a
-/// rewind. Blocking.
+/// Returns the directories with commits that clients may have seen, the newest first. Blocking.
 pub fn quarantined_commits(meta_dir: &Path) -> impl Iterator<Item = (PathBuf, LostCommits)> + use<> {
     let entries = std::fs::read_dir(quarantine_root(meta_dir)).into_iter().flatten().flatten();
     let mut dirs: Vec<PathBuf> = entries.take(DIRS_MAX).map(|entry| entry.path()).collect();
@@ -120,12 +123,22 @@ pub fn quarantined_commits(meta_dir: &Path) -> impl Iterator<Item = (PathBuf, Lo
     dirs.sort();
     dirs.into_iter().rev().filter_map(|dir| {
         let summary = read_summary(&dir).ok()?;
-        let is_loss = summary.dropped.reason != REWIND_REASON && !summary.commits.is_none();
-        is_loss.then_some((dir, summary.commits))
+        let commits = match summary.repeat {
+            Some(repeat) => repeat.commits,
+            None if summary.dropped.reason == REWIND_REASON => return None,
+            None => summary.commits,
+        };
+        (!commits.is_none()).then_some((dir, commits))
     })
 }
 
-fn fill(dir: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(), QuarantineError> {
+fn fill(
+    dir: &Path,
+    tail: &BinlogTail,
+    dropped: Dropped,
+    evidence: &Evidence,
+    now: u64,
+) -> Result<(), QuarantineError> {
     let (mut names, mut bytes, mut moved) = (Vec::new(), 0, 0);
     for (number, path) in tail.files().enumerate() {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -138,6 +151,7 @@ fn fill(dir: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(),
         bytes += copied.bytes;
         names.push(name);
     }
+    let selection = repeat::select(dir, tail, evidence)?;
     let transactions = tail
         .transactions
         .iter()
@@ -150,16 +164,29 @@ fn fill(dir: &Path, tail: &BinlogTail, dropped: Dropped, now: u64) -> Result<(),
             start: transaction.start.saturating_sub(moved),
             end: transaction.end.saturating_sub(moved),
             written_us: transaction.original_commit_us,
+            left_out: transaction.gtid.and_then(|gtid| selection.left_out.get(&gtid).copied()),
         })
         .collect();
     let (tables, complete) = changed_tables(tail);
     let mut commits =
         LostCommits { more_tables: !complete, gtids: tail.gtids.clone(), ..tail.commits.clone() };
     tables.iter().for_each(|(schema, name)| commits.add_table(&format!("{schema}.{name}")));
+    let repeat = Repeat {
+        files: selection.files,
+        commits: LostCommits {
+            count: selection.commits.count,
+            first_unix_ms: selection.commits.first_unix_ms,
+            last_unix_ms: selection.commits.last_unix_ms,
+            ..commits.clone()
+        },
+        left_out: selection.left_out_count,
+    };
     let summary = QuarantineSummary {
         version: 1,
         kept_at: readable(now),
         dropped,
+        told_ok: told_ok(&repeat, evidence).to_owned(),
+        repeat: Some(repeat),
         gtids: tail.gtids.clone(),
         mixed: !tail.is_clean(),
         count: tail.count,
@@ -187,16 +214,10 @@ struct Copied {
 /// Copies a log file from `start` on, preceded by its format description.
 fn copy(from: &Path, to: &Path, start: u64) -> io::Result<Copied> {
     let mut source = File::open(from)?;
-    let mut target = OpenOptions::new().write(true).create_new(true).mode(0o600).open(to)?;
+    let mut target = create(to)?;
     let mut begins = 0;
     if start > 0 {
-        let mut beginning = [0; BEGINNING_BYTES];
-        source.read_exact(&mut beginning)?;
-        let [.., a, b, c, d, _, _, _, _, _, _] = beginning;
-        let event_bytes = u32::from_le_bytes([a, b, c, d]).min(DESCRIPTION_BYTES_MAX);
-        source.seek(SeekFrom::Start(0))?;
-        let description = (4 + u64::from(event_bytes)).min(start);
-        begins = io::copy(&mut Read::by_ref(&mut source).take(description), &mut target)?;
+        begins = copy_description(&mut source, &mut target, start)?;
         source.seek(SeekFrom::Start(start))?;
     }
     let bytes_copied = io::copy(&mut source, &mut target)?;
@@ -204,9 +225,25 @@ fn copy(from: &Path, to: &Path, start: u64) -> io::Result<Copied> {
     Ok(Copied { bytes: bytes_copied, begins })
 }
 
+/// Copies the magic and the format description, which end before `start`. Returns their length.
+fn copy_description(source: &mut File, target: &mut impl Write, start: u64) -> io::Result<u64> {
+    let mut beginning = [0; BEGINNING_BYTES];
+    source.seek(SeekFrom::Start(0))?;
+    source.read_exact(&mut beginning)?;
+    let [.., a, b, c, d, _, _, _, _, _, _] = beginning;
+    let event_bytes = u32::from_le_bytes([a, b, c, d]).min(DESCRIPTION_BYTES_MAX);
+    source.seek(SeekFrom::Start(0))?;
+    let description = (4 + u64::from(event_bytes)).min(start);
+    io::copy(&mut Read::by_ref(source).take(description), target)
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
+}
+
 fn write_new(path: &Path, bytes: &[u8]) -> Result<(), QuarantineError> {
     let written = || {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+        let mut file = create(path)?;
         file.write_all(bytes)?;
         file.sync_all()
     };

@@ -79,9 +79,11 @@ async fn the_quarantine_has_the_same_count_until_its_directory_is_moved() {
             why: String::new(),
             node: String::new(),
             server_uuid: String::new(),
-            told_ok: String::new(),
         };
-        quarantine_tail(meta.path(), tail.as_ref().unwrap(), dropped).unwrap()
+        let tail = tail.as_ref().unwrap();
+        let unacknowledged = if reason == REWIND_REASON { tail.gtids.clone() } else { GtidSet::new() };
+        let evidence = xenon_plan::repeat::Evidence { is_given_up: false, unacknowledged };
+        quarantine_tail(meta.path(), tail, dropped, &evidence).unwrap()
     };
     keep(REWIND_REASON);
     let dir = keep("rebuild");

@@ -323,9 +323,8 @@ async fn server_mariadb_crashed_primary_comes_back_without_its_tail() {
         why: "A test".to_owned(),
         node: "here".to_owned(),
         server_uuid: uuid_of(0, 58).to_string(),
-        told_ok: "None was acknowledged to a client".to_owned(),
     };
-    let dir = quarantine_tail(&meta, &tail, dropped).unwrap();
+    let dir = quarantine_tail(&meta, &tail, dropped, &Default::default()).unwrap();
     assert_eq!(read_summary(&dir).unwrap().tables, [("d".to_owned(), "t".to_owned())]);
     let (old, new) = (uuid_of(0, 58), uuid_of(0, 1058));
     let refused = Rewind::of(&places, &tail, old, [7; 16].into(), dir.clone()).unwrap_err();

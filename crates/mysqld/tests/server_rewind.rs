@@ -301,12 +301,11 @@ fn dropped(places: &LogPaths) -> Dropped {
         why: "A test".to_owned(),
         node: "here".to_owned(),
         server_uuid: places.server_uuid.unwrap().to_string(),
-        told_ok: "None was acknowledged to a client".to_owned(),
     }
 }
 
 fn kept(places: &LogPaths, tail: &BinlogTail, meta: &Path, number: usize) -> Rewind {
-    let dir = quarantine_tail(meta, tail, dropped(places)).unwrap();
+    let dir = quarantine_tail(meta, tail, dropped(places), &Default::default()).unwrap();
     let new: Uuid = format!("{NEW}{number:012}").parse().unwrap();
     Rewind::of(places, tail, places.server_uuid.unwrap(), new, dir).unwrap()
 }
@@ -542,7 +541,7 @@ async fn server_rewind_after_shutdown_or_torn_write() {
     // A failed quarantine prevents the rewind.
     let blocked = tempfile::tempdir().unwrap();
     std::fs::write(quarantine_root(blocked.path()), "").unwrap();
-    let error = quarantine_tail(blocked.path(), &tail, dropped(&places)).unwrap_err();
+    let error = quarantine_tail(blocked.path(), &tail, dropped(&places), &Default::default()).unwrap_err();
     assert!(error.to_string().contains("cannot be kept"), "{error}");
 }
 

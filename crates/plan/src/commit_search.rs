@@ -25,6 +25,13 @@ impl fmt::Display for CommitTag {
 }
 
 impl CommitTag {
+    /// Returns whether the text begins with a tag's name.
+    pub fn begins(text: &[u8]) -> bool {
+        let shortest_bytes = CommitTag { port: 0, number: 0 }.to_string().len();
+        let name = text.get(..shortest_bytes).and_then(|name| str::from_utf8(name).ok());
+        name.and_then(CommitTag::parse).is_some()
+    }
+
     /// Parses a whole name.
     pub fn parse(name: &str) -> Option<CommitTag> {
         let (port, number) = name.strip_prefix(PREFIX)?.split_once('_')?;

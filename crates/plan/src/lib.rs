@@ -48,6 +48,7 @@ mod query_results;
 mod read_only_watch;
 pub mod readers;
 pub mod rebuild;
+pub mod repeat;
 mod restart;
 pub mod retry;
 pub mod rewind;

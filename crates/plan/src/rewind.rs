@@ -268,6 +268,18 @@ pub struct Facts {
     pub boot: Option<String>,
 }
 
+impl Facts {
+    /// W3: returns the tail's commits that are known to have waited for a replica until the server died.
+    pub fn unacknowledged(&self) -> GtidSet {
+        let (Ok(tail), Some(history)) = (&self.tail, &self.history) else { return GtidSet::new() };
+        // A server that has closed its log was shut down, perhaps while no agent could record that.
+        if !tail.in_use || history.degraded.is_some() {
+            return GtidSet::new();
+        }
+        tail.gtids.clone()
+    }
+}
+
 /// The outcome of the rewind decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
@@ -291,8 +303,8 @@ pub enum Decision {
 }
 
 /// The advice for a node that cannot be rewound.
-pub const HINT: &str = "review the transactions with mysqlbinlog, replay those that you need on the primary, then rebuild this node: \
-     xenoncli rebuild";
+pub const HINT: &str = "rebuild this node: xenoncli rebuild. The summary in its quarantine then says whether any \
+     transaction needs to be repeated";
 
 /// Checks each condition of W1 for a safe rewind.
 pub fn decide(facts: &Facts) -> Decision {

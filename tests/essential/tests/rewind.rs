@@ -32,7 +32,9 @@ async fn rewinds_and_quarantines_automatically() -> Result<()> {
     let summary: serde_json::Value = serde_json::from_slice(&std::fs::read(dir.join("summary.json"))?)?;
     let count = summary["count"].as_u64().context("a count")?;
     ensure!((2..=3).contains(&count), "two of ours, perhaps one of the story's client: {summary}");
-    println!("{}", std::fs::read_to_string(dir.join("summary.txt"))?);
+    let text = std::fs::read_to_string(dir.join("summary.txt"))?;
+    println!("{text}");
+    ensure!(text.contains("Do not repeat them") && !text.contains("--host"), "no client has heard OK");
     ensure!(
         summary["tables"].as_array().context("tables")?.contains(&serde_json::json!(["app", "t"])),
         "{summary}"

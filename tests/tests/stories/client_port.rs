@@ -4,6 +4,7 @@ pub(crate) mod continuity;
 mod cooperation;
 mod hosts;
 mod kills;
+mod quarantine;
 mod removed;
 
 use anyhow::{Context, Result, bail, ensure};

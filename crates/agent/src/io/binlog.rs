@@ -12,6 +12,7 @@ use xenon_mysqld::{
     rename_server, shutdown_had_begun,
 };
 use xenon_node::{GtidReuseOutcome, Input, RewindOutcome, ScanScope, TailFound, TruncateError};
+use xenon_plan::repeat::Evidence;
 use xenon_plan::rewind::{Tail, TransactionLabel};
 use xenon_plan::{HostError, LogPaths, Search};
 
@@ -63,6 +64,7 @@ impl DeadServer {
         why: String,
         old: Uuid,
         new: Uuid,
+        evidence: Box<Evidence>,
     ) {
         let tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner).take();
         let kept = Arc::clone(&self.rewind);
@@ -71,14 +73,11 @@ impl DeadServer {
             why,
             node: context.me.to_string(),
             server_uuid: old.to_string(),
-            told_ok: "None of them was acknowledged to a client: their commits still waited for a replica when mysqld \
-                      died"
-                .to_owned(),
         };
         let meta = context.meta_dir().to_owned();
         let work = move || {
             let tail = tail.ok_or("the tail of the binary log is not known any more")?;
-            let dir = quarantine_tail(&meta, &tail, dropped).map_err(HostError::of)?;
+            let dir = quarantine_tail(&meta, &tail, dropped, &evidence).map_err(HostError::of)?;
             let rewind = Rewind::of(&places, &tail, old, new, dir).map_err(HostError::of)?;
             let known = known(&rewind, quarantine_usage(&meta));
             *kept.lock().unwrap_or_else(PoisonError::into_inner) = Some(rewind);

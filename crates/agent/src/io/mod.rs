@@ -170,8 +170,8 @@ impl Io {
                 tokio::spawn(binlog::judge(context, reading, paths, wanted, search));
             }
             Action::FindTail { paths, set } => self.dead.find_tail(context, paths, set),
-            Action::QuarantineTail { paths, why, old, new } => {
-                self.dead.quarantine_tail(context, paths, why, old, new)
+            Action::QuarantineTail { paths, why, old, new, evidence } => {
+                self.dead.quarantine_tail(context, paths, why, old, new, evidence)
             }
             Action::TruncateBinlog => self.dead.cut_tail(context),
             Action::ForgetRewind => self.dead.forget(&context),

@@ -46,7 +46,7 @@ pub async fn count_lost_commits(
 }
 
 /// Counts a transaction if it is a user's commit.
-pub(super) fn count(commits: &mut LostCommits, transaction: &Transaction) {
+pub(crate) fn count(commits: &mut LostCommits, transaction: &Transaction) {
     use TransactionKind::{Ddl, Dml, XaCommit};
     if matches!(transaction.kind, Ddl | Dml | XaCommit) && !transaction.changes_nothing {
         let is_time_known = transaction.original_commit_us > 0;

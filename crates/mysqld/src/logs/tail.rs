@@ -1,6 +1,8 @@
 //! Finds the tail of a stopped primary's binary log that other nodes lack.
 
+use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use xenon_binlog::{LogKind, Outside, Transaction, TransactionKind, add_received};
 use xenon_dialect::ServerVersion;
@@ -9,13 +11,16 @@ use xenon_gtid::{Gtid, GtidSet};
 use xenon_plan::LogPaths;
 use xenon_plan::lost_commits::LostCommits;
 
-use super::files::{previous, read, read_index};
+use super::files::{previous, read, read_from_offset, read_index};
 use super::position::{require_same_server, trusted_binlog};
 use super::{Budget, read_with_deadline};
 use crate::process::not_running::require_not_running;
 use crate::{DiskError, DiskLimits};
 
-const LISTED_MAX: usize = 10_000;
+/// The limit on the transactions of a tail that are listed one by one.
+pub(crate) const LISTED_MAX: usize = 10_000;
+/// The limits for a file that has been read within the caller's limits before.
+const REREAD_LIMITS: DiskLimits = DiskLimits { bytes_max: u64::MAX, deadline: Duration::from_secs(600) };
 
 /// The transactions of a binary log that are not in a set.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,6 +64,8 @@ pub struct BinlogTail {
     pub executed: GtidSet,
     /// The value of `gtid_executed` without the tail.
     pub remaining: GtidSet,
+    /// The transactions before the tail.
+    pub preceding: GtidSet,
 }
 
 impl BinlogTail {
@@ -123,6 +130,7 @@ fn tail_of(
     let before = files.get(from).map(|path| previous(LogKind::Binlog, path, budget)).transpose()?.flatten();
     let mut remaining = before.map_or_else(|| purged.clone(), |before| before.union(&purged));
     let (mut executed, mut ends, mut unverified) = (purged, Vec::new(), None);
+    let mut preceding = None;
     let last = files.len().saturating_sub(1);
     for (number, path) in files.iter().enumerate().skip(from) {
         let is_last = number == last;
@@ -130,6 +138,7 @@ fn tail_of(
             let before = outside.count();
             outside.see(transaction);
             if outside.count() > before {
+                preceding.get_or_insert_with(|| remaining.clone());
                 seen.see(number, is_last, transaction);
             } else if let Some(gtid) = transaction.gtid {
                 add_received(&mut remaining, gtid);
@@ -169,7 +178,23 @@ fn tail_of(
         in_use,
         executed,
         remaining,
+        preceding: preceding.unwrap_or_default(),
     }))
+}
+
+/// Passes the transactions of a tail's file from `start` on to `each`, until it fails. Blocking.
+pub(crate) fn read_again(
+    path: &Path,
+    start: u64,
+    mut each: impl FnMut(&Transaction) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut result = Ok(());
+    let read = read_from_offset(path, start, &mut Budget::new(REREAD_LIMITS), |transaction| {
+        if result.is_ok() && transaction.start >= start {
+            result = each(transaction);
+        }
+    });
+    read.map_err(io::Error::other).and(result)
 }
 
 /// Details collected about the tail's transactions.

@@ -7,6 +7,7 @@ use xenon_binlog::{Transaction, TransactionKind};
 use xenon_gtid::mariadb::{Position, server_of};
 use xenon_gtid::{Gtid, GtidSet, SourceInterval};
 use xenon_plan::lost_commits::LostCommits;
+use xenon_plan::repeat::{Evidence, LeftOut};
 
 use crate::Table;
 
@@ -21,8 +22,17 @@ pub struct Dropped {
     pub node: String,
     /// `server_uuid` of the server that wrote them.
     pub server_uuid: String,
-    /// Whether they were acknowledged to clients, in a sentence.
-    pub told_ok: String,
+}
+
+/// The transactions whose clients may have seen them succeed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repeat {
+    /// The files that have only these transactions, in order.
+    pub files: Vec<String>,
+    /// Their commits. The tables and GTIDs are those of all dropped transactions.
+    pub commits: LostCommits,
+    /// The number of dropped transactions that must not be repeated.
+    pub left_out: u64,
 }
 
 /// One transaction of the summary.
@@ -43,6 +53,9 @@ pub struct DroppedTransaction {
     pub end: u64,
     /// The original commit time in Unix microseconds; 0 if unknown.
     pub written_us: u64,
+    /// Why the transaction must not be repeated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_out: Option<LeftOut>,
 }
 
 /// `summary.json`.
@@ -55,6 +68,11 @@ pub struct QuarantineSummary {
     /// The origin of the transactions and the reason for dropping them.
     #[serde(flatten)]
     pub dropped: Dropped,
+    /// Whether they were acknowledged to clients, in a sentence.
+    pub told_ok: String,
+    /// The transactions to repeat. Releases up to 0.4 did not select them.
+    #[serde(default)]
+    pub repeat: Option<Repeat>,
     /// The GTIDs of all dropped transactions.
     pub gtids: GtidSet,
     /// Whether the files also contain transactions that were not dropped.
@@ -99,6 +117,21 @@ pub fn describe_kind(transaction: &Transaction) -> &'static str {
     }
 }
 
+/// Says which of the transactions a client may have seen succeed.
+pub(crate) fn told_ok(repeat: &Repeat, evidence: &Evidence) -> &'static str {
+    if repeat.files.is_empty() && repeat.left_out == 0 {
+        "None of them changes data"
+    } else if repeat.files.is_empty() {
+        "Do not repeat them: their clients heard no OK, or a client port has replayed them on the next primary"
+    } else if evidence.is_given_up {
+        "A forced election, the promotion of another site or a restore has given them up, and no client port replays \
+         across that. Their clients saw them succeed, except for the commits that were under way when the primary was lost"
+    } else {
+        "Clients may have seen those succeed that are not marked \"left out\" below. That is true of a write on a replica. \
+         The last commits of a failed primary usually ended in an error, and the application may have sent them again"
+    }
+}
+
 pub(crate) fn text(summary: &QuarantineSummary) -> String {
     let QuarantineSummary { dropped, .. } = summary;
     let mut text = format!(
@@ -109,7 +142,7 @@ pub(crate) fn text(summary: &QuarantineSummary) -> String {
         node = dropped.node,
         at = summary.kept_at,
         why = dropped.why,
-        told = dropped.told_ok,
+        told = summary.told_ok,
         gtids = format_gtid_set(&summary.gtids),
         uuid = dropped.server_uuid,
         bytes = summary.bytes,
@@ -128,6 +161,15 @@ pub(crate) fn text(summary: &QuarantineSummary) -> String {
             start = transaction.start,
             file = transaction.file,
         );
+        text.push_str(match transaction.left_out {
+            Some(LeftOut::Tagged) => {
+                "    left out: a client port has replayed it, or gave its client no OK\n"
+            }
+            Some(LeftOut::Unacknowledged) => {
+                "    left out: it still waited for a replica, so its client heard no OK\n"
+            }
+            None => "",
+        });
     }
     if (summary.transactions.len() as u64) < summary.count {
         let _ = writeln!(text, "… and {} more", summary.count - summary.transactions.len() as u64);
@@ -138,34 +180,35 @@ pub(crate) fn text(summary: &QuarantineSummary) -> String {
 /// Without this option, mariadb-binlog 10.8 and later stops at the second file because earlier GTIDs are missing.
 const LOOSE: &str = "--loose-skip-gtid-strict-mode";
 
-/// Returns the shell commands for reading and for reapplying the transactions.
+/// Returns the shell commands for reading the transactions, and for repeating those that clients may have seen.
 fn commands(summary: &QuarantineSummary) -> String {
-    let files = summary.files.join(" ");
-    let (read, write) = match summary.gtids.is_of_mariadb() {
-        // mariadb-binlog can neither omit nor select GTIDs.
-        true => (
-            format!("mariadb-binlog {LOOSE} --verbose --base64-output=decode-rows {files}"),
-            match summary.mixed {
-                true => "(these files also contain other transactions: replay only the listed ones, by hand)"
-                    .to_owned(),
-                false => format!(
-                    "mariadb-binlog {LOOSE} {files} |\n        grep -av 'SET @@session.\\(gtid_seq_no\\|server_id\\)=' |\n        \
-                     mariadb --host=PRIMARY --user=…"
-                ),
-            },
-        ),
-        false => {
-            let only =
-                if summary.mixed { format!("--include-gtids='{}' ", summary.gtids) } else { String::new() };
-            (
-                format!("mysqlbinlog --verbose --base64-output=decode-rows {only}{files}"),
-                format!("mysqlbinlog --skip-gtids {only}{files} | mysql --host=PRIMARY --user=…"),
-            )
-        }
+    let is_mariadb = summary.gtids.is_of_mariadb();
+    let program = if is_mariadb { format!("mariadb-binlog {LOOSE}") } else { "mysqlbinlog".to_owned() };
+    // mariadb-binlog can neither omit nor select GTIDs.
+    let only = if summary.mixed && !is_mariadb {
+        format!("--include-gtids='{}' ", summary.gtids)
+    } else {
+        String::new()
+    };
+    let read = format!(
+        "To read them, run this in this directory, or in a copy of it on a host that has the program:\n\n    \
+         {program} --verbose --base64-output=decode-rows {only}{}",
+        summary.files.join(" ")
+    );
+    let Some(repeat) = summary.repeat.as_ref().filter(|repeat| !repeat.files.is_empty()) else { return read };
+    let files = repeat.files.join(" ");
+    let write = if is_mariadb {
+        format!(
+            "{program} {files} |\n        grep -av '^/[*]!100001 SET @@session.\\(gtid_seq_no\\|server_id\\)=' |\n        mariadb"
+        )
+    } else {
+        format!("{program} --skip-gtids {files} | mysql")
     };
     format!(
-        "To read them, run this in this directory, or in a copy of it on a host that has the program:\n\n    {read}\n\n\
-         To write all of them again, on the present primary and under new GTIDs, if that is what you want:\n\n    {write}"
+        "{read}\n\nThis command writes the transactions that clients may have seen again, on the present primary and under \
+         new GTIDs.\nIt leaves out {left_out}. Run it at most once, and in only one quarantine if other nodes list the same \
+         GTIDs:\n\n    {write} --binary-mode --host=PRIMARY --user=admin --password",
+        left_out = repeat.left_out,
     )
 }
 
@@ -215,7 +258,7 @@ mod tests {
 
     #[test]
     fn commands_are_those_of_the_server() {
-        let summary = |gtids: GtidSet, mixed| QuarantineSummary {
+        let summary = |gtids: GtidSet, mixed, repeated: &[&str]| QuarantineSummary {
             version: 1,
             kept_at: String::new(),
             dropped: Dropped {
@@ -223,8 +266,12 @@ mod tests {
                 why: "W".to_owned(),
                 node: "n".to_owned(),
                 server_uuid: "unknown".to_owned(),
-                told_ok: "T".to_owned(),
             },
+            told_ok: "T".to_owned(),
+            repeat: Some(Repeat {
+                files: repeated.iter().map(ToString::to_string).collect(),
+                ..Repeat::default()
+            }),
             gtids,
             mixed,
             count: 2,
@@ -237,17 +284,15 @@ mod tests {
         };
         let mut gtids = GtidSet::new();
         gtids.insert_range(xenon_gtid::mariadb::uuid_of(0, 3), None, 8, 9);
-        let said = text(&summary(gtids.clone(), false));
+        let said = text(&summary(gtids.clone(), true, &["repeat.000001"]));
         assert!(said.contains("GTIDs:  0-3-8 to 0-3-9\n"), "{said}");
-        assert!(said.contains(r"grep -av 'SET @@session.\(gtid_seq_no\|server_id\)='"), "{said}");
-        assert!(said.contains("mariadb-binlog --loose-skip-gtid-strict-mode bin.000007 |"), "{said}");
-        assert!(text(&summary(gtids, true)).contains("by hand"));
+        assert!(said.contains(r"SET @@session.\(gtid_seq_no\|server_id\)='"), "{said}");
+        assert!(said.contains("mariadb-binlog --loose-skip-gtid-strict-mode repeat.000001 |"), "{said}");
+        assert!(!text(&summary(gtids, false, &[])).contains("--host"));
         let gtids: GtidSet = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-2".parse().expect("a set");
-        let said = text(&summary(gtids.clone(), true));
-        assert!(
-            said.contains(&format!("mysqlbinlog --skip-gtids --include-gtids='{gtids}' bin.000007 |")),
-            "{said}"
-        );
+        let said = text(&summary(gtids.clone(), true, &["repeat.000001"]));
+        assert!(said.contains(&format!("--include-gtids='{gtids}' bin.000007\n")), "{said}");
+        assert!(said.contains("mysqlbinlog --skip-gtids repeat.000001 |"), "{said}");
     }
 
     #[test]

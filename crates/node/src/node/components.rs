@@ -133,6 +133,7 @@ impl Node {
                     self.apply_recovery_effect(effect);
                 }
             }
+            Some(RecoveryEffect::Unacknowledged(tail)) => self.server.history.set_unacknowledged(tail),
             Some(RecoveryEffect::Renamed(server_uuid)) => {
                 self.server.logs.on_uuid_changed(&mut self.out, server_uuid)
             }

@@ -200,6 +200,8 @@ pub enum Action {
         old: Uuid,
         /// I4: the `server_uuid` that it gets.
         new: Uuid,
+        /// What is known about the clients of its commits.
+        evidence: Box<xenon_plan::repeat::Evidence>,
     },
     /// W1: cut the quarantined tail off the binary log.
     TruncateBinlog,

@@ -7,6 +7,7 @@ use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::HostError;
 use xenon_plan::rebuild::{CopyMethod, Donor, Journal, Permit, Recipient};
+use xenon_plan::repeat::Circumstances;
 use xenon_plan::retry::Failure;
 
 /// The parameters that all phases share.
@@ -35,6 +36,8 @@ pub struct DiscardedTransactions {
     pub reason: String,
     /// The explanation that is stored in the quarantine.
     pub why: String,
+    /// The facts that decide which of the transactions may be repeated.
+    pub circumstances: Circumstances,
     /// W4.4: the other members with data, whose binary logs may show that a table was dropped.
     pub members: Vec<NodeId>,
 }

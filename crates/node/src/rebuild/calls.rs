@@ -11,6 +11,7 @@ use xenon_election::{LeaderInfo, NodeId, State};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
 use xenon_plan::rebuild::{Ended, Journal, Phase, Recipient};
+use xenon_plan::repeat::Circumstances;
 
 /// A check that was refused is repeated at this interval.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -414,7 +415,15 @@ impl Rebuild {
                 format!("This node was rebuilt from {}, and the leader had none of them", self.donor_name())
             }
         };
+        let circumstances = Circumstances {
+            markers: cx.core.cluster().unwrap_or_default(),
+            history: cx.core.followed().map_or(&known, |(_, leader)| &leader.received).clone(),
+            forced_in: cx.core.config().and_then(|config| config.forced_in()),
+            is_restored: journal.backup.is_some() && cx.core.followed().is_none(),
+            unacknowledged: cx.server.history.unacknowledged().clone(),
+        };
         Some(DiscardedTransactions {
+            circumstances,
             errant: journal.errant.clone(),
             known,
             markers,

@@ -36,6 +36,8 @@ pub(crate) enum RecoveryEffect {
     Cut(Option<Event>),
     /// The dead server has this `server_uuid` now.
     Renamed(Uuid),
+    /// W3: the dead server keeps this tail, whose commits still waited for a replica.
+    Unacknowledged(GtidSet),
 }
 
 impl Rescue {

@@ -4,6 +4,7 @@
 //! [`xenon_plan::rewind`] makes the decisions, and `xenon-mysqld` changes the files.
 
 use super::gtid_reuse::GtidReuseCheck;
+use super::truncate::is_given_up;
 use super::voters::Voters;
 use super::{Recovery, RecoveryEffect};
 use crate::clock::millis;
@@ -13,9 +14,10 @@ use crate::{Action, Context, Out, Query, Rewind, RewindOutcome, TailFound};
 use std::time::{Duration, Instant};
 use xenon_api::{Code, Command, EventKind, NodeStatus, Warning};
 use xenon_election::{GroupConfig, NodeId, Reserves, State};
-use xenon_gtid::Uuid;
+use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::LogPaths;
 use xenon_plan::observation::ReceiverState;
+use xenon_plan::repeat::Evidence;
 use xenon_plan::rewind::{Compared, Decision, Facts, HINT, NewLeader, Next, Outlook, Waiting, decide, next};
 
 /// After this long, losing a leader no longer extends the wait.
@@ -352,12 +354,18 @@ impl Recovery {
                 .is_some_and(|term| cx.server.history.was_promoted_in(term)),
             boot: cx.agent.boot.clone(),
         };
+        let unacknowledged =
+            if cx.server.history.has_released_commits() { GtidSet::new() } else { facts.unacknowledged() };
         match decide(&facts) {
             Decision::Rewind { why } if matches!(found, Ok(Some(_))) => {
                 out.log(EventKind::Mysqld, format!("rewinding: {why}"));
-                return self.quarantine_tail(out, rng, paths, server_uuid, why);
+                let evidence = Evidence { is_given_up: is_given_up(cx), unacknowledged };
+                return self.quarantine_tail(out, rng, paths, server_uuid, why, evidence);
             }
-            Decision::Refuse { condition, hint } => self.refuse(out, &condition, &hint),
+            Decision::Refuse { condition, hint } => {
+                self.refuse(out, &condition, &hint);
+                return Some(RecoveryEffect::Unacknowledged(unacknowledged));
+            }
             Decision::Start { why } | Decision::Rewind { why } => self.clear(out, Some(why)),
         }
         None

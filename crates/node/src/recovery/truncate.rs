@@ -10,6 +10,7 @@ use xenon_election::{Event, Replaced};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::LogPaths;
 use xenon_plan::observation::ServerState;
+use xenon_plan::repeat::{Evidence, was_given_up};
 use xenon_plan::rewind::HINT;
 
 /// The limit on attempts after disk errors.
@@ -28,13 +29,21 @@ impl Recovery {
         paths: LogPaths,
         old: Uuid,
         why: String,
+        evidence: Evidence,
     ) -> Option<RecoveryEffect> {
         self.crash.job = Some(Job::Quarantining);
+        let why = if evidence.is_given_up { "The forced leader had none of them".to_owned() } else { why };
         let new = match mariadb::server_of(&old) {
             Some((domain, _)) => mariadb::uuid_of(domain, rng.server_id()),
             None => rng.uuid(),
         };
-        out.act(Action::QuarantineTail { paths: Box::new(paths), why, old, new });
+        out.act(Action::QuarantineTail {
+            paths: Box::new(paths),
+            why,
+            old,
+            new,
+            evidence: Box::new(evidence),
+        });
         Some(RecoveryEffect::ShowActivity("quarantine the tail of the binlog".to_owned()))
     }
 
@@ -48,13 +57,20 @@ impl Recovery {
         // leader has the transactions with which that leader was elected (I2).
         let quarantine = rewind.quarantine.display();
         out.log(EventKind::Mysqld, format!("tail of the binlog quarantined in {quarantine}"));
-        let what = format!(
-            "{} transaction(s) that nobody had acknowledged are quarantined in {quarantine} on {}",
-            rewind.gtids.count(),
-            cx.core.id()
-        );
-        let quarantined = rewind.gtids.clone();
-        out.queue_follow_up(FollowUp { what, quarantined, decide: true });
+        let count = rewind.gtids.count();
+        let node = cx.core.id();
+        let follow_up = if is_given_up(cx) {
+            let what = format!(
+                "{count} transaction(s) that the forced election gave up are quarantined in {quarantine} on {node}"
+            );
+            FollowUp { what, decide: true, ..FollowUp::default() }
+        } else {
+            let what = format!(
+                "{count} transaction(s) that nobody had acknowledged are quarantined in {quarantine} on {node}"
+            );
+            FollowUp { what, quarantined: rewind.gtids.clone(), decide: true }
+        };
+        out.queue_follow_up(follow_up);
         let (bytes, dirs) = rewind.kept;
         if bytes > QUARANTINE_BYTES_WARN || dirs > QUARANTINE_DIRS_WARN {
             out.log_warning(format!(
@@ -184,4 +200,11 @@ impl Recovery {
         out.log_warning(text.clone());
         self.crash.refused = Some(text);
     }
+}
+
+/// Returns whether the dead primary's successor was forced, so that its tail may have acknowledged commits.
+pub(super) fn is_given_up(cx: &Context) -> bool {
+    let (Some(term), Some(config)) = (cx.server.history.primary_in(), cx.core.config()) else { return false };
+    let history = cx.core.followed().map(|(_, leader)| leader.received.clone()).unwrap_or_default();
+    was_given_up(term, config.forced_in(), &history, &config.cluster)
 }

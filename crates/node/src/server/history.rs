@@ -8,7 +8,7 @@ use super::local::Local;
 use super::observation::{is_applier_running, is_semi_sync_source};
 use crate::{Action, Out, Query, StateFile, StateWrite};
 use serde::{Deserialize, Serialize};
-use xenon_gtid::Uuid;
+use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::disk::{DiskReport, WriteResult};
 use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::rewind::RunHistory;
@@ -53,6 +53,12 @@ struct SavedHistory {
     /// W1.9: a start of mysqld has committed a tail that the cluster may have rejected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     started_with_tail: bool,
+    /// W3: the last tail whose commits all waited for a replica, although it could not be rewound.
+    #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
+    unacknowledged: GtidSet,
+    /// D2, MariaDB: a client's `KILL` has released waiting commits since the last promotion in this run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_released_commits: bool,
 }
 
 /// Data that was applied with filters, or with errors skipped.
@@ -131,6 +137,19 @@ impl HistoryFile {
         self.current.started_with_tail = started_with_tail;
     }
 
+    /// W3: returns the commits of this server that are known to have had no OK.
+    pub(crate) fn unacknowledged(&self) -> &GtidSet {
+        &self.current.unacknowledged
+    }
+
+    pub(crate) fn set_unacknowledged(&mut self, tail: GtidSet) {
+        self.current.unacknowledged = tail;
+    }
+
+    pub(crate) fn has_released_commits(&self) -> bool {
+        self.current.has_released_commits
+    }
+
     /// Returns the agent's change to `max_connections`, if there is one.
     pub(super) fn connection_limit(&self) -> Option<ConnectionLimit> {
         self.current.connection_limit
@@ -169,6 +188,7 @@ impl HistoryFile {
             is_new: self.current.is_new,
             may_have_tail: self.current.may_have_tail,
             started_with_tail: self.current.started_with_tail,
+            unacknowledged: std::mem::take(&mut self.current.unacknowledged),
             promoted_in: self.current.promoted_in,
             first_followed: self.current.first_followed,
             ..SavedHistory::default()
@@ -307,6 +327,10 @@ impl HistoryFile {
             // W1: such a transaction is committed, and is in the tail if this node is elected and crashes before it opens.
             self.degrade("it committed a transaction of its own as a replica");
         }
+        // The agent releases its own marker before the server opens, so a rise on a closed server is no client's.
+        self.current.has_released_commits |= previous.is_some_and(|previous| {
+            previous.is_writable() && previous.unacknowledged_commits < state.unacknowledged_commits
+        });
         match local.role {
             DesiredRole::Primary { .. } if state.is_writable() && !has_strict_semi_sync(state) => {
                 self.degrade("semi-sync was seen off, or with a timeout, while clients could write");
@@ -338,6 +362,7 @@ impl HistoryFile {
             matches!(role, DesiredRole::Primary { only_while_connected: false, acknowledgements: 1.., .. });
         if is_new_term && commits_always_wait {
             self.current.history.degraded = None;
+            self.current.has_released_commits = false;
         }
     }
 

@@ -211,9 +211,13 @@ impl Held {
         Ok(timeout(REBUILT, self.0).await.context("the COMMIT has no answer")??)
     }
 
+    pub(super) async fn is_committed(self) -> Result<()> {
+        self.result().await?
+    }
+
     /// Checks that the COMMIT succeeds, and that the counter then has this value. Returns the primary.
     pub(crate) async fn succeeds(self, cluster: &LocalCluster, count: u32) -> Result<usize> {
-        self.result().await??;
+        self.is_committed().await?;
         let primary = cluster.wait_all_following(cluster.nodes().len() - 1, HEALS).await?.value;
         let stored: u32 =
             cluster.admin(primary).await?.row("SELECT n FROM app.counters WHERE client = 0", HEALS).await?;
@@ -253,6 +257,9 @@ fn partitions(flavor: Flavor) -> Result<()> {
                 commit_in_a_partition(&story, primary, direction).await?.succeeds(cluster, count).await?;
             wait_for_report(cluster, primary, |report| report.client_transactions == Some(counts)).await?;
         }
+        story.run_on(primary, "CREATE TABLE app.notes (id CHAR(36) PRIMARY KEY, note TEXT)").await?;
+        cluster.wait_until_settled(HEALS).await?;
+        super::quarantine::repeats_only_what_a_client_has_lost(&story, primary, 2).await?;
         story.cluster.end()
     })
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use xenon_backup::{Donor, OldData, Swap, lost_tables, quarantine_old_data, rebuild_dir};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::DiskLimits;
+use xenon_plan::repeat::Circumstances;
 
 /// If the quarantine would be larger, the whole old data directory is kept instead.
 const QUARANTINE_BYTES_MAX: u64 = 1 << 30;
@@ -25,6 +26,7 @@ pub(crate) struct Dropped {
     /// One word that becomes part of the quarantine directory's name.
     pub(crate) reason: String,
     pub(crate) why: String,
+    pub(crate) circumstances: Circumstances,
 }
 
 /// Removes the work directory, and the old data unless it must be kept. Returns a message about anything kept.
@@ -107,5 +109,6 @@ fn old_data(order: &CopyRequest, dropped: &Dropped, swap: Swap) -> OldData {
         node: dropped.node.clone(),
         reason: dropped.reason.clone(),
         why: dropped.why.clone(),
+        circumstances: dropped.circumstances.clone(),
     }
 }

@@ -171,6 +171,7 @@ fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> c
             node: context.me.to_string(),
             reason: dropped.reason.clone(),
             why: dropped.why.clone(),
+            circumstances: dropped.circumstances.clone(),
         }),
         import: None,
     }
