@@ -50,7 +50,8 @@ pub struct LeaderInfo {
     /// voted for any target, so they may be errant.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub of_targets: Box<GtidSet>,
-    /// MariaDB: the transactions that every other member with data is known to have received (W6).
+    /// MariaDB: the transactions that every other member with data is known to have received (W6). Only agents of
+    /// 0.4 read it, which delete their binary logs to remove a local `FLUSH`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub received_by_all: Option<Box<GtidSet>>,
     /// T5: the leader's promotion is delayed by its applier.

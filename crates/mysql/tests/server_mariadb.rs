@@ -306,12 +306,12 @@ async fn server_mariadb_refuses_to_remove_gtids_before_later_writes() {
     let logs = one.sql("SHOW BINARY LOGS").unwrap();
 
     let mut control = one.client.control(LONG).await.unwrap();
-    let refused = control.forget_own(&first, LONG).await;
+    let refused = control.forget_own(&first, "repl", LONG).await;
     assert!(matches!(refused, Err(SqlError::Unsupported { .. })), "{refused:?}");
     assert_eq!(one.sql("SHOW BINARY LOGS").unwrap(), logs);
     assert_eq!(executed("DO 0").await, all);
 
-    control.forget_own(&all.subtract(&before), LONG).await.unwrap();
+    control.forget_own(&all.subtract(&before), "repl", LONG).await.unwrap();
     assert_eq!(executed("DO 0").await, before);
 }
 
@@ -444,7 +444,8 @@ async fn server_mariadb_replicates_after_local_write_on_replica() {
     follow(&two, &one).await;
     let all = one.client.observe(LONG).await.unwrap().executed;
     observed(&two, "it follows", |state| state.executed.contains_set(&all)).await;
-    two.sql("FLUSH HOSTS").unwrap();
+    two.sql("FLUSH LOCAL BINARY LOGS; FLUSH HOSTS; FLUSH LOCAL BINARY LOGS; OPTIMIZE TABLE d.t").unwrap();
+    let files = two.sql("SHOW BINARY LOGS").unwrap();
     one.sql("INSERT INTO d.t VALUES (1); INSERT INTO d.t VALUES (2)").unwrap();
     let all = one.client.observe(LONG).await.unwrap().executed;
     let has_stopped = |state: &ServerState| {
@@ -455,7 +456,7 @@ async fn server_mariadb_replicates_after_local_write_on_replica() {
     assert!(!own.is_empty() && !state.executed.contains_set(&all), "{state:?}");
 
     let mut control = two.client.control(LONG).await.unwrap();
-    control.forget_own(&own, LONG).await.unwrap();
+    control.forget_own(&own, "repl", LONG).await.unwrap();
     control.start_applier(LONG).await.unwrap();
     assert_eq!(control.wait_applied(&all, LONG).await.unwrap(), Applied::Applied);
     control.stop_replication(LONG).await.unwrap();
@@ -466,6 +467,25 @@ async fn server_mariadb_replicates_after_local_write_on_replica() {
     let state = observed(&two, "it follows", |state| state.executed.contains_set(&all)).await;
     assert!(state.executed.subtract(&all).is_empty(), "{state:?}");
     assert_eq!(two.sql("SELECT COUNT(*) FROM d.t").unwrap(), "3");
+    let now = two.sql("SHOW BINARY LOGS").unwrap();
+    assert!(now.starts_with(&files), "the files keep their names and lengths: {files}\n{now}");
+    expect_whole_history(&two, &MariaDb::start(&base, dir.path(), 3), "3").await;
+}
+
+/// An empty server replicates everything from `source` in strict mode, and no file of the reset is left.
+async fn expect_whole_history(source: &MariaDb, empty: &MariaDb, rows: &str) {
+    let all = source.client.observe(LONG).await.unwrap().executed;
+    follow(empty, source).await;
+    let state = observed(empty, "it has everything", |state| state.executed.contains_set(&all)).await;
+    assert_eq!(state.executed, all);
+    assert_eq!(empty.sql("SELECT COUNT(*) FROM d.t").unwrap(), rows);
+    for entry in std::fs::read_dir(source.dir.join("data")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        assert!(
+            !["xenon-binlog-", "xenon-kept-", "bin.000000"].iter().any(|it| name.starts_with(it)),
+            "{name}"
+        );
+    }
 }
 
 /// The binary log is empty by then, so it no longer records the earlier writers.
@@ -494,7 +514,7 @@ async fn server_mariadb_interrupted_binlog_reset_loses_nothing() {
     .unwrap();
     // A session keeps the rights that it began with.
     let again = agent(&two.dir, two.port);
-    again.control(LONG).await.unwrap().forget_own(&own, LONG).await.unwrap_err();
+    again.control(LONG).await.unwrap().forget_own(&own, "repl", LONG).await.unwrap_err();
     assert_eq!(two.sql_as("other", "SELECT @@gtid_binlog_state").unwrap(), "");
     two.kill();
     two.run();
@@ -509,7 +529,7 @@ async fn server_mariadb_interrupted_binlog_reset_loses_nothing() {
     assert_eq!(state.executed, all, "{state:?}");
     let logged = two.sql("SELECT @@gtid_binlog_state").unwrap();
     assert!(logged.contains("0-9-"), "{logged}");
-    assert!(!two.dir.join("data/xenon-binlog-state").exists());
+    expect_whole_history(&two, &MariaDb::start(&base, dir.path(), 3), "2").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

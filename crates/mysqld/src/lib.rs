@@ -23,6 +23,7 @@ pub use logs::classify::classify_transactions;
 pub use logs::continuity::{is_applied, last_in_domain};
 pub use logs::encrypted::EventLister;
 pub use logs::error::DiskError;
+pub use logs::kept_logs::KeptLogs;
 pub use logs::live::{LogFile, gtids_before_file, log_files};
 pub use logs::lost_commits::count_lost_commits;
 pub use logs::position::{DiskPosition, LastLogFile, position_on_disk, server_uuid_in};

@@ -26,7 +26,7 @@ pub(crate) fn plan(source: &SourceAddress, acknowledge: bool, seen: &Seen, plan:
         return;
     }
     let own = seen.harmless_here.intersect(&server.executed);
-    if server.has_ordered_gtids && !own.is_empty() && seen.binlog_reset == BinlogReset::Allowed {
+    if server.has_ordered_gtids && !own.is_empty() {
         // On a former primary they may still wait for an acknowledgement, and must commit before the log is reset.
         semi_sync_source_off(server, seen, plan);
         plan.push(
@@ -377,9 +377,7 @@ fn start_applier(replication: &Replication, server: &ServerState, seen: &Seen, p
     if is_applier_held(seen) {
         return false;
     }
-    if !replication.applier_error.is_empty()
-        && (!seen.retry_due || seen.binlog_reset == BinlogReset::Postponed)
-    {
+    if !replication.applier_error.is_empty() && !seen.retry_due {
         return false;
     }
     semi_sync_source_off(server, seen, plan);
@@ -418,10 +416,7 @@ pub(crate) fn warn_held_applier(seen: &Seen, plan: &mut Plan) {
 /// Warns about a broken applier in every role, because the node falls behind and cannot lead.
 pub(crate) fn warn_broken_applier(seen: &Seen, plan: &mut Plan) {
     if seen.binlog_reset == BinlogReset::Postponed {
-        plan.warnings.push(Code::BinlogsHeld.warning(
-            "a FLUSH or a similar statement on this replica blocks its applier until the binary log is reset. The reset \
-             waits up to a minute, because another member lacks transactions of that log. Use FLUSH LOCAL on replicas",
-        ));
+        // The promotion reports this wait.
         return;
     }
     if let Some(error) = broken_applier(seen) {

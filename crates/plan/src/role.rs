@@ -139,12 +139,12 @@ impl Seen {
     }
 }
 
-/// MariaDB can remove a transaction from its binary log only by deleting the whole log.
+/// MariaDB forgets a GTID only in a reset of its binary log, across which the agent keeps the files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BinlogReset {
     /// The log is reset if it has transactions of [`Seen::harmless_here`].
     Allowed,
-    /// W6: another member lacks transactions that the log holds.
+    /// W6: this node leads, and no voter has fetched its log yet.
     Postponed,
     /// The log ends with these harmless transactions of the leader, which the leader has removed from its own log.
     AfterLeader(GtidSet),

@@ -87,9 +87,12 @@ impl Mysqld {
         if has_led { self.last() } else { others }
     }
 
-    /// Runs RESET MASTER, which deletes the whole binary log, and restores the binlog state without these GTIDs.
+    /// Runs RESET MASTER, and restores the binlog state and the files without these GTIDs.
     pub(crate) fn forget_own(&mut self, gtids: &GtidSet) {
         self.binlog.truncate(self.committed);
+        self.purged_until =
+            self.binlog.iter().take(self.purged_until).filter(|tx| !gtids.contains(&tx.gtid)).count();
+        self.purged = self.purged.subtract(gtids);
         self.binlog.retain(|tx| !gtids.contains(&tx.gtid));
         self.in_binlog = self.binlog.iter().map(|tx| tx.gtid).collect();
         self.executed = self.in_binlog.clone();
@@ -97,7 +100,6 @@ impl Mysqld {
         self.committed = self.binlog.len();
         // No source has the removed GTIDs, so replication resumes after the last remaining one.
         self.slave_pos = self.slave_pos.filter(|last| !gtids.contains(last)).or_else(|| self.last());
-        (self.purged_until, self.purged) = (self.committed, self.executed.clone());
         self.in_earlier_files = self.committed;
     }
 

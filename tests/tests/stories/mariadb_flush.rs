@@ -1,10 +1,10 @@
-//! A `FLUSH` on a MariaDB replica is removed by a reset of its binary log. The reset must not take transactions away
-//! from a member that is behind, nor hide a row.
+//! A `FLUSH` or an `ANALYZE` on a MariaDB replica is removed from its binary log. That must not take transactions away
+//! from a reader or a member that is behind, nor hide a row.
 
-use anyhow::Result;
-use std::time::Instant;
+use anyhow::{Result, ensure};
+use std::process::Command;
 use xenon_election::Rejoin;
-use xenon_testkit::{Flavor, LocalCluster};
+use xenon_testkit::{Flavor, LocalCluster, Sql};
 use xenon_tests::{HEALS, Story, options_of};
 
 /// Starts a cluster with one row. Automatic rebuilds are off, so they cannot hide a failure.
@@ -25,10 +25,16 @@ async fn lagging_member_catches_up_from_a_flushed_replica_after_the_primary_is_l
     story.cluster.kill_node(behind)?;
     story.insert_ids(leader, 1..20).await?;
     story.wait_for_count(flushed, "app.t", 20).await?;
-    story.run_on(flushed, "FLUSH PRIVILEGES").await?;
-    // These rows stay in the relay log, so the replica cannot be promoted without the reset.
-    story.insert_ids(leader, 20..40).await?;
-    story.warning(flushed, "another member lacks transactions", Instant::now(), HEALS).await?;
+    let mut application = Sql::connect(&story.cluster.node(flushed)?, &story.cluster.accounts().app).await?;
+    application.run("ANALYZE TABLE app.t PERSISTENT FOR ALL", HEALS).await?;
+    story.insert_ids(leader, 20..30).await?;
+    story.wait_for_count(flushed, "app.t", 30).await?;
+    let maintenance = "FLUSH PRIVILEGES; FLUSH LOCAL BINARY LOGS; OPTIMIZE TABLE app.t; REPAIR TABLE app.t";
+    story.run_on(flushed, maintenance).await?;
+    story.insert_ids(leader, 30..40).await?;
+    story.wait_for_count(flushed, "app.t", 40).await?;
+    let log = read_binary_log(&story, flushed)?;
+    ensure!(log.matches("### INSERT INTO `app`.`t`").count() == 40 && !log.contains("ANALYZE"), "{log}");
     // A replica whose applier is blocked soon after it joins has not created the replication account yet.
     let user = story.cluster.accounts().replication.user;
     story.run_on(flushed, &format!("SET sql_log_bin = 0; DROP USER IF EXISTS '{user}'@'%'")).await?;
@@ -73,6 +79,24 @@ async fn row_written_during_or_after_the_reset_makes_the_replica_invalid() -> Re
     story.run_on(replica, "INSERT INTO app.t VALUES (200)").await?;
     expect_errant_row(&story, replica).await?;
     story.cluster.end()
+}
+
+/// Reads a server's whole binary log through the server, as change data capture does.
+fn read_binary_log(story: &Story, node: usize) -> Result<String> {
+    let node = story.cluster.node(node)?;
+    let admin = story.cluster.accounts().admin;
+    let mut command = Command::new(story.cluster.base().client("mysqlbinlog"));
+    command.args([
+        "--no-defaults",
+        "--read-from-remote-server",
+        "--to-last-log",
+        "--verbose",
+        "binlog.000001",
+    ]);
+    command.arg(format!("--socket={}", node.socket().display())).arg(format!("--user={}", admin.user));
+    let output = command.env("MYSQL_PWD", &admin.password).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 async fn expect_errant_row(story: &Story, node: usize) -> Result<()> {

@@ -254,7 +254,9 @@ async fn run_step(
                 return Ok(StepOutcome::NotYet);
             }
         }
-        Step::ForgetOwn { gtids } => control.forget_own(gtids, STATEMENT_TIMEOUT).await?,
+        Step::ForgetOwn { gtids } => {
+            control.forget_own(gtids, &context.replication_user, STATEMENT_TIMEOUT).await?
+        }
         Step::EndDelay => control.end_delay(STATEMENT_TIMEOUT).await?,
         Step::RepairData => match control.repair_data(APPLY_SLICE_TIMEOUT).await? {
             RepairProgress::Done => {}

@@ -12,6 +12,7 @@ pub(crate) mod continuity;
 pub(crate) mod encrypted;
 pub(crate) mod error;
 pub(crate) mod files;
+pub(crate) mod kept_logs;
 pub(crate) mod live;
 pub(crate) mod lost_commits;
 pub(crate) mod position;

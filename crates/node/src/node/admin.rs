@@ -94,7 +94,7 @@ impl Node {
         }
         if self.server.awaits_binlog_reset() {
             let what = "a local FLUSH or a similar statement is still in its binary log, and a copy could not remove it";
-            return self.out.answer(caller, Reply::Refused(Refusal::transient(what, "wait up to a minute")));
+            return self.out.answer(caller, Reply::Refused(Refusal::transient(what, "wait a few seconds")));
         }
         let facts = DonorFacts {
             host: self.config.replication_host().to_owned(),

@@ -1,17 +1,14 @@
-//! MariaDB: decides when the binary log may be reset to remove harmless transactions.
+//! MariaDB: decides when harmless transactions may be removed from the binary log.
 //!
-//! A reset deletes every file, so a member that is behind could no longer catch up from this server (W6). The wait for
-//! that member is bounded, because the applier is blocked meanwhile.
+//! The files stay, but for a moment the server tells a replica that it has purged them, which can start a rebuild. A new
+//! leader's replicas connect just then, so it first lets one of them fetch its log (W6).
 
 use super::Server;
 use crate::ServerContext;
 use std::time::{Duration, Instant};
 use xenon_gtid::{GtidSet, NUMBER_MAX, mariadb};
-use xenon_plan::observation::{ReceiverState, ServerState};
 use xenon_plan::{BinlogReset, DesiredRole};
 
-/// The longest time that a follower postpones a reset.
-const FOLLOWER_WAIT: Duration = Duration::from_secs(60);
 /// The longest time that a leader postpones a reset. It must be less than the timeout of a stuck promotion.
 const LEADER_WAIT: Duration = Duration::from_secs(20);
 
@@ -22,28 +19,12 @@ pub(super) struct PendingReset {
     since: Instant,
     /// The transactions that other members may need from the log.
     logged: GtidSet,
-    /// The log has been searched for the transactions that the leader lacks.
-    is_scanned: bool,
 }
 
 impl Server {
     /// Notes when a reset became due. Each term starts a new wait.
     pub(super) fn track_binlog_reset(&mut self, cx: &ServerContext) {
         self.pending_reset = self.due_reset(cx);
-    }
-
-    /// Returns whether a scan must begin now, however recent the last one was. Each reset gets one such scan.
-    pub(super) fn begin_scan_before_reset(&mut self, cx: &ServerContext) -> bool {
-        let is_due = self.pending_reset.as_ref().is_some_and(|pending| self.needs_scan(cx, pending));
-        if let Some(pending) = &mut self.pending_reset {
-            pending.is_scanned |= is_due;
-        }
-        is_due
-    }
-
-    /// F2.10: after the reset, nothing could show that another server's FLUSH in this log is harmless.
-    fn needs_scan(&self, cx: &ServerContext, pending: &PendingReset) -> bool {
-        !pending.is_scanned && self.has_unclassified_transactions(cx)
     }
 
     pub(crate) fn awaits_binlog_reset(&self) -> bool {
@@ -62,42 +43,29 @@ impl Server {
             return Some(pending.clone());
         }
         let logged = mariadb::without_terms(&server.executed).subtract(&self.harmless());
-        Some(PendingReset { term, since: cx.now, logged, is_scanned: false })
+        Some(PendingReset { term, since: cx.now, logged })
     }
 
     pub(super) fn binlog_reset(&self, cx: &ServerContext) -> BinlogReset {
         if let Some(tail) = self.refused_tail(cx).filter(|tail| self.harmless().contains_set(tail)) {
             return BinlogReset::AfterLeader(intervals_containing_end(&self.harmless(), &tail));
         }
-        match self.local.server().zip(self.due_reset(cx)) {
-            Some((server, pending)) if self.is_log_needed(cx, server, &pending) => BinlogReset::Postponed,
+        match self.due_reset(cx) {
+            Some(pending) if self.is_log_needed(cx, &pending) => BinlogReset::Postponed,
             _ => BinlogReset::Allowed,
         }
     }
 
-    fn is_log_needed(&self, cx: &ServerContext, server: &ServerState, pending: &PendingReset) -> bool {
-        if self.is_repairing(cx) {
-            // C6: the other members are rebuilt.
-            return false;
-        }
-        let waited = cx.now.duration_since(pending.since);
-        if let DesiredRole::Primary { acknowledgements: 1.., only_while_connected: false, .. } =
-            self.local.role
-        {
-            return waited < LEADER_WAIT && !cx.core.held_by_enough().contains_set(&pending.logged);
-        }
-        let (Some((_, leader)), Some(replication)) = (cx.core.followed(), &server.replication) else {
-            // There is no leader to replicate from. This node may be elected next, and then the others need its log.
-            return !self.local.role_is_primary() && waited < FOLLOWER_WAIT;
-        };
-        if waited < FOLLOWER_WAIT && (self.needs_scan(cx, pending) || self.harmless.is_scanning_everything())
-        {
-            return true;
-        }
-        // A stopped receiver restarts only when the relay logs are applied, and the primary may need its acknowledgements.
-        replication.receiver != ReceiverState::Stopped
-            && waited < FOLLOWER_WAIT
-            && leader.received_by_all.as_ref().is_some_and(|received| !received.contains_set(&pending.logged))
+    fn is_log_needed(&self, cx: &ServerContext, pending: &PendingReset) -> bool {
+        let needs_replica = matches!(
+            self.local.role,
+            DesiredRole::Primary { acknowledgements: 1.., only_while_connected: false, .. }
+        );
+        // C6: after a repair, the other members are rebuilt.
+        needs_replica
+            && !self.is_repairing(cx)
+            && cx.now.duration_since(pending.since) < LEADER_WAIT
+            && !cx.core.held_by_enough().contains_set(&pending.logged)
     }
 
     /// Returns the end of the binary log, if the leader wrote it as a replica under numbers that its primary used, too.
@@ -107,16 +75,6 @@ impl Server {
         let server =
             self.local.server().filter(|server| server.has_ordered_gtids && server.unapplied().is_empty())?;
         colliding_tail(cx, &server.executed)
-    }
-
-    /// Returns what [`Self::refused_tail`] will be when a pending reset has removed this server's own transactions.
-    pub(super) fn refused_tail_after_reset(&self, cx: &ServerContext) -> Option<GtidSet> {
-        let server = self.local.server().filter(|server| server.has_ordered_gtids)?;
-        let removed = self.harmless_here(cx).intersect(&server.executed);
-        if removed.is_empty() {
-            return None;
-        }
-        colliding_tail(cx, &server.executed.subtract(&removed))
     }
 }
 

@@ -91,10 +91,6 @@ impl HarmlessTransactions {
         self.recent_scans > 0
     }
 
-    pub(super) fn is_scanning_everything(&self) -> bool {
-        self.full_scan_running
-    }
-
     /// Notes that an operation is about to remove these transactions from the binary log.
     pub(super) fn expect_removal(&mut self, gtids: &GtidSet) {
         self.removed.union_with(gtids);
@@ -382,13 +378,6 @@ impl Server {
         lets_its_source_lead(self.local.server()?)
     }
 
-    /// Returns whether the binary log has transactions that the leader lacks or removes, and that no scan has classified.
-    pub(super) fn has_unclassified_transactions(&self, cx: &ServerContext) -> bool {
-        let tail = self.refused_tail_after_reset(cx).unwrap_or_default();
-        let unclassified = self.harmless.unclassified(&cx.core.unexplained().union(&tail));
-        self.local.server().is_some_and(|server| server.executed.intersects(&unclassified))
-    }
-
     /// Scans unexplained transactions that may be harmless. Runs at the end of every turn.
     pub(crate) fn check_harmless(&mut self, cx: &ServerContext, out: &mut Out) {
         self.harmless.accept_own_history(cx, &mut self.local, out);
@@ -396,10 +385,7 @@ impl Server {
         if self.harmless.full_scan_running {
             return;
         }
-        if self.begin_scan_before_reset(cx) {
-            self.harmless.retry_at = None;
-        }
-        if let Some(tail) = self.refused_tail(cx).or_else(|| self.refused_tail_after_reset(cx)) {
+        if let Some(tail) = self.refused_tail(cx) {
             self.harmless.queue_refused_tail(tail);
         }
         let wanted = self.harmless.transactions_to_scan(cx, &self.local);
