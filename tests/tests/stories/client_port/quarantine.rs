@@ -24,7 +24,7 @@ pub(super) async fn repeats_only_what_a_client_has_lost(
     let cut = story.strike(Fault::Cut(old, Direction::Both, Reach::Nodes)).await?;
     let held = Held::commit(cluster, old, conn).await?;
     cluster.mysqld(old)?.signal(Signal::TERM)?;
-    let is_replaced = async || cluster.followed_by((old + 1) % 3).await.filter(|next| *next != old);
+    let is_replaced = async || cluster.followed_by(1).await.filter(|next| *next != old);
     let primary = cluster.wait_until(HEALS, "the others have a primary", is_replaced).await?.value;
     cluster.heal(cut).await?;
     held.is_committed().await?;
@@ -46,8 +46,20 @@ pub(super) async fn repeats_only_what_a_client_has_lost(
     ensure!(kept.commits.is_some_and(|commits| commits.count == 1), "{summary}");
     ensure!(summary.matches("left out: a client port has replayed it").count() == 1, "{summary}");
 
-    run_printed_command(story, primary, &kept.path, &summary)?;
     let mut admin = cluster.admin(primary).await?;
+    let withheld = match cluster.base().flavor {
+        Flavor::MySql if cluster.base().version.starts_with("5.") => "FILE",
+        Flavor::MySql => "SUPER, SYSTEM_VARIABLES_ADMIN, SESSION_VARIABLES_ADMIN",
+        Flavor::MariaDb => "SUPER, BINLOG ADMIN, READ_ONLY ADMIN",
+    };
+    let password = cluster.accounts().admin.password;
+    // The command must work for an account that cannot switch the binary log off.
+    let account = format!(
+        "CREATE USER operator IDENTIFIED BY '{password}'; GRANT ALL ON *.* TO operator; \
+         REVOKE {withheld} ON *.* FROM operator"
+    );
+    admin.run(&account, HEALS).await?;
+    run_printed_command(story, primary, &kept.path, &summary)?;
     let notes: Vec<(String,)> = admin.rows("SELECT note FROM app.notes ORDER BY note", HEALS).await?;
     ensure!(notes == [("by hand".to_owned(),), ("replayed".to_owned(),)], "{notes:?}");
     let count: u32 = admin.row("SELECT n FROM app.counters WHERE client = 0", HEALS).await?;
@@ -62,7 +74,7 @@ fn run_printed_command(story: &Story, primary: usize, dir: &Path, summary: &str)
     let admin = story.cluster.accounts().admin;
     let command = printed
         .replace("PRIMARY", &format!("{} --port={}", node.address, node.mysql_port))
-        .replace("--user=admin --password", &format!("--user={}", admin.user));
+        .replace("--user=admin --password", "--user=operator");
     let client = story.cluster.base().client("mysql");
     let path = format!("{}:{}", client.parent().context("a directory")?.display(), std::env::var("PATH")?);
     let mut shell = Command::new("bash");
