@@ -475,6 +475,8 @@ async fn server_mariadb_replicates_after_local_write_on_replica() {
 /// An empty server replicates everything from `source` in strict mode, and no file of the reset is left.
 async fn expect_whole_history(source: &MariaDb, empty: &MariaDb, rows: &str) {
     let all = source.client.observe(LONG).await.unwrap().executed;
+    let mut control = source.client.control(LONG).await.unwrap();
+    control.ensure_replication_account("repl", &"re'pl".into(), &Members::default(), LONG).await.unwrap();
     follow(empty, source).await;
     let state = observed(empty, "it has everything", |state| state.executed.contains_set(&all)).await;
     assert_eq!(state.executed, all);

@@ -224,7 +224,7 @@
 # The warning about the writable replica stays for some minutes.
 2! xenoncli cluster set --rejoin auto
 4! cd meta/quarantine/*/ && mysqlbinlog --verbose --base64-output=decode-rows binlog.000001
-4! cd meta/quarantine/*/ && mysqlbinlog --skip-gtids repeat.000001 | mysql --host=PRIMARY …
+4! cd meta/quarantine/*/ && mysqlbinlog --skip-gtids repeat.000001 | grep -Eav 'SET @@session[.](pseudo_thread_id|sql_require_primary_key)=' | mysql --host=PRIMARY …
 
 # ---- Quorum loss
 

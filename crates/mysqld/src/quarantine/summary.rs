@@ -197,13 +197,15 @@ fn commands(summary: &QuarantineSummary) -> String {
     );
     let Some(repeat) = summary.repeat.as_ref().filter(|repeat| !repeat.files.is_empty()) else { return read };
     let files = repeat.files.join(" ");
-    let write = if is_mariadb {
-        format!(
-            "{program} {files} |\n        grep -av '^/[*]!100001 SET @@session.\\(gtid_seq_no\\|server_id\\)=' |\n        mariadb"
-        )
+    // MariaDB would keep the GTIDs. MySQL's two variables need the privilege that also switches the binary log off.
+    let (options, omitted, client) = if is_mariadb {
+        ("", "gtid_seq_no|server_id", "mariadb")
     } else {
-        format!("{program} --skip-gtids {files} | mysql")
+        (" --skip-gtids", "pseudo_thread_id|sql_require_primary_key", "mysql")
     };
+    let write = format!(
+        "{program}{options} {files} |\n        grep -Eav '^(/[*]M?![0-9]+ )?SET @@session[.]({omitted})=' |\n        {client}"
+    );
     format!(
         "{read}\n\nThis command writes the transactions that clients may have seen again, on the present primary and under \
          new GTIDs.\nIt leaves out {left_out}. Run it at most once, and in only one quarantine if other nodes list the same \
@@ -286,7 +288,7 @@ mod tests {
         gtids.insert_range(xenon_gtid::mariadb::uuid_of(0, 3), None, 8, 9);
         let said = text(&summary(gtids.clone(), true, &["repeat.000001"]));
         assert!(said.contains("GTIDs:  0-3-8 to 0-3-9\n"), "{said}");
-        assert!(said.contains(r"SET @@session.\(gtid_seq_no\|server_id\)='"), "{said}");
+        assert!(said.contains("SET @@session[.](gtid_seq_no|server_id)='"), "{said}");
         assert!(said.contains("mariadb-binlog --loose-skip-gtid-strict-mode repeat.000001 |"), "{said}");
         assert!(!text(&summary(gtids, false, &[])).contains("--host"));
         let gtids: GtidSet = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-2".parse().expect("a set");
