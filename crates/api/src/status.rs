@@ -163,7 +163,7 @@ pub struct NodeStatus {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cluster_wide_settings: BTreeMap<String, String>,
     /// The variables that operators have persisted on the server. A value that is no number or switch appears as `set`.
-    /// Absent if the server cannot persist variables or has not been asked yet, and from older agents.
+    /// Absent if the server has not been asked yet, and from older agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persisted_variables: Option<BTreeMap<String, String>>,
     /// Version of the agent.

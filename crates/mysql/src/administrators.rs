@@ -19,7 +19,7 @@ const WITHOUT_PASSWORD_MARIADB: &str = "SELECT User, Host FROM mysql.global_priv
      AND IFNULL(JSON_VALUE(Priv, '$.account_locked'), '0') IN ('0', 'false') \
      AND IFNULL(JSON_VALUE(Priv, '$.is_role'), '0') IN ('0', 'false') ORDER BY 1, 2";
 
-/// A user with all privileges.
+/// A user with all privileges, except those that its role rules out.
 #[derive(Debug, Clone)]
 pub struct Administrator {
     /// The user name.
@@ -35,12 +35,22 @@ pub struct Administrator {
 /// The purpose of an [`Administrator`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AdministratorRole {
-    /// The agent, which alone may write on a read-only MariaDB server (F3).
+    /// The agent, which alone may write outside the binary log, or on a read-only MariaDB server (F3).
     Agent,
     /// An operator.
     Operator,
     /// A definer of stored objects, which cannot log in.
     Locked,
+}
+
+/// Returns the privileges with which a write can miss the replicas.
+fn reserved_for_agent(dialect: &Dialect) -> Option<&'static str> {
+    if dialect.is_mariadb() {
+        return Some("SUPER, BINLOG ADMIN, READ_ONLY ADMIN");
+    }
+    // MySQL takes any account as a role, so SYSTEM_USER would let the administrator grant itself the agent's. On 5.7, only
+    // SUPER can kill sessions and load a dump with definers.
+    dialect.has_system_user().then_some("SUPER, SYSTEM_VARIABLES_ADMIN, SESSION_VARIABLES_ADMIN, SYSTEM_USER")
 }
 
 /// Returns an `init_file` that restores the agent's account outside the binary log. The server runs it before it accepts
@@ -88,8 +98,9 @@ impl MysqlClient {
         deadline: Duration,
     ) -> Result<(), SqlError> {
         let what = "creating the administrator accounts";
-        let is_mariadb = self.server_dialect(deadline).await?.is_mariadb();
+        let dialect = self.server_dialect(deadline).await?;
         let mut statements = vec!["SET SESSION sql_log_bin = 0".to_owned()];
+        let mut restricted = BTreeSet::new();
         for Administrator { user, password, hosts, role } in administrators {
             let (user, password) = (quoted(user), quoted(password.reveal()));
             let listing = format!("SELECT Host FROM mysql.user WHERE User = {user} AND Host <> ''");
@@ -109,12 +120,17 @@ impl MysqlClient {
                     format!("GRANT ALL ON *.* TO {account} WITH GRANT OPTION"),
                 ]);
             }
-            if is_mariadb && *role != AdministratorRole::Agent {
+            if *role != AdministratorRole::Agent {
                 let all = existing.iter().map(String::as_str).chain(hosts.iter().copied());
-                statements.extend(
-                    all.map(|host| format!("REVOKE READ_ONLY ADMIN ON *.* FROM {user}@{}", quoted(host))),
-                );
+                restricted.extend(all.map(|host| format!("{user}@{}", quoted(host))));
             }
+        }
+        // This comes last, because this client's own account may be among them.
+        if let Some(privileges) = reserved_for_agent(&dialect)
+            && !restricted.is_empty()
+        {
+            statements
+                .push(format!("REVOKE {privileges} ON *.* FROM {}", Vec::from_iter(restricted).join(", ")));
         }
         // One session runs all statements, because they may change this client's own password.
         self.query_once(what, |_| statements.join("; "), deadline).await.map(drop)

@@ -16,7 +16,7 @@ use crate::admin_interface::AdminInterface;
 use crate::control::{KnownPasswords, PausedChannels, PausedScheduler};
 use crate::idle_readers::HeldReaders;
 use crate::link::{Link, Login, Purpose, Rows, Transport, until};
-use crate::mariadb::MariaDbCache;
+use crate::mariadb::{ExemptSessions, MariaDbCache};
 use crate::{Control, MysqlClientOptions, Passwords, PeerTls, Secret, observe};
 
 /// `require_secure_transport` is on.
@@ -73,6 +73,7 @@ struct Inner {
     account_write: tokio::sync::Mutex<()>,
     paused_channels: PausedChannels,
     paused_scheduler: PausedScheduler,
+    exempt_sessions: ExemptSessions,
     mariadb_cache: Arc<MariaDbCache>,
     idle_readers: HeldReaders,
     observers: Pool,
@@ -164,6 +165,7 @@ impl MysqlClient {
                 account_write: tokio::sync::Mutex::default(),
                 paused_channels: PausedChannels::default(),
                 paused_scheduler: PausedScheduler::default(),
+                exempt_sessions: ExemptSessions::default(),
                 mariadb_cache: Arc::default(),
                 idle_readers: HeldReaders::default(),
                 observers: Pool::new(OBSERVERS, 1),
@@ -172,6 +174,10 @@ impl MysqlClient {
                 controls: Pool::new(1, 1),
             }),
         }
+    }
+
+    pub(crate) fn exempt_sessions(&self) -> &ExemptSessions {
+        &self.inner.exempt_sessions
     }
 
     pub(crate) fn paused_channels(&self) -> &PausedChannels {

@@ -13,19 +13,14 @@ use crate::literal::quoted;
 const WHAT: &str = "persisting that the server starts read-only";
 
 impl MysqlClient {
-    /// Returns the persisted variables except the agent's own. The server must have `SET PERSIST`. A value that
-    /// is no number or switch may hold a secret, so it is replaced by `set`.
+    /// Returns the persisted variables except the agent's own. The server must have `SET PERSIST`.
     pub async fn persisted_variables(
         &self,
         deadline: Duration,
     ) -> Result<BTreeMap<String, String>, SqlError> {
         let sql = "SELECT VARIABLE_NAME, VARIABLE_VALUE FROM performance_schema.persisted_variables";
         let rows = self.query("listing the persisted variables", sql, deadline).await?;
-        let shown = |value: String| {
-            let is_plain = value.parse::<f64>().is_ok() || matches!(value.as_str(), "ON" | "OFF");
-            if is_plain { value } else { "set".to_owned() }
-        };
-        let variables = rows.iter().filter_map(|row| Some((text(row, 0)?, shown(text(row, 1)?))));
+        let variables = rows.iter().filter_map(|row| Some((text(row, 0)?, text(row, 1)?)));
         Ok(variables.filter(|(name, _)| startup_names().all(|own| own != name)).collect())
     }
 

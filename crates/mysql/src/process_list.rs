@@ -31,7 +31,7 @@ async fn kill_by(link: &mut Link, kill: &str, id: u32, what: &str, until: Instan
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) id: u32,
-    user: String,
+    pub(crate) user: String,
     has_database: bool,
     command: String,
     state: String,

@@ -18,7 +18,7 @@ pub struct GlobalAssignment {
     pub name: String,
     /// The new value.
     pub value: AssignedValue,
-    /// `SET PERSIST`.
+    /// `SET PERSIST`. If the server lacks that, the caller must keep the value for the next start.
     pub persist: bool,
     /// `SET PERSIST_ONLY`: the server reads it at its next start.
     pub at_start: bool,
@@ -91,10 +91,6 @@ const FIXED: [(&str, &str); 6] = [
     ),
 ];
 
-/// The error message for a server without `SET PERSIST`.
-const PERSIST_UNSUPPORTED: &str = "this server has no SET PERSIST: write the setting into the option file of every node, and set \
-                        it on each without PERSIST";
-
 /// An invalid value that turns a `SET` into a dry run: the server validates all assignments before it applies any.
 const NOTHING_IS_SET: &str = "NOTHING_IS_SET";
 const WRONG_VALUE: u16 = 1231;
@@ -150,7 +146,7 @@ impl MysqlClient {
         if wanted.is_empty() && !values.is_empty() {
             return Ok(());
         }
-        let sql = statement(what, &dialect, &wanted)?;
+        let Some(sql) = statement(what, &dialect, &wanted)? else { return Ok(()) };
         link.run(what, sql, until).await
     }
 }
@@ -158,7 +154,7 @@ impl MysqlClient {
 /// Validates an assignment without applying it.
 async fn check(link: &mut Link, value: &GlobalAssignment, until: Instant) -> Result<(), SqlError> {
     let what = format!("setting {}", value.name);
-    let sql = statement(&what, &link.dialect(), std::slice::from_ref(value))?;
+    let Some(sql) = statement(&what, &link.dialect(), std::slice::from_ref(value))? else { return Ok(()) };
     match link.run(&what, format!("{sql}, SESSION sql_mode = '{NOTHING_IS_SET}'"), until).await {
         Err(SqlError::Server { code: WRONG_VALUE, message, .. }) if message.contains(NOTHING_IS_SET) => {
             Ok(())
@@ -194,7 +190,11 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '.')
 }
 
-fn statement(what: &str, dialect: &Dialect, values: &[GlobalAssignment]) -> Result<String, SqlError> {
+/// Returns `None` if all values are for the next start of a server that cannot persist them.
+fn statement(what: &str, dialect: &Dialect, values: &[GlobalAssignment]) -> Result<Option<String>, SqlError> {
+    if values.is_empty() {
+        return Err(SqlError::unsupported(what, "no variable is named"));
+    }
     let mut parts = Vec::new();
     for GlobalAssignment { name, value, persist, at_start } in values {
         if !is_name(name) {
@@ -210,20 +210,15 @@ fn statement(what: &str, dialect: &Dialect, values: &[GlobalAssignment]) -> Resu
             AssignedValue::Number(number) if is_plain(number) => number.clone(),
             AssignedValue::Number(text) | AssignedValue::Text(text) => quoted(text),
         };
-        if !dialect.has_set_persist() && (*persist || *at_start) {
-            return Err(SqlError::unsupported(&format!("setting {name}"), PERSIST_UNSUPPORTED));
-        }
-        let scope = match (at_start, persist) {
-            (true, _) => "PERSIST_ONLY",
-            (false, true) => "PERSIST",
-            (false, false) => "GLOBAL",
+        let scope = match (at_start, dialect.has_set_persist()) {
+            (true, true) => "PERSIST_ONLY",
+            (true, false) => continue,
+            (false, true) if *persist => "PERSIST",
+            (false, _) => "GLOBAL",
         };
         parts.push(format!("{scope} {name} = {value}"));
     }
-    if parts.is_empty() {
-        return Err(SqlError::unsupported(what, "no variable is named"));
-    }
-    Ok(format!("SET {}", parts.join(", ")))
+    Ok((!parts.is_empty()).then(|| format!("SET {}", parts.join(", "))))
 }
 
 fn is_plain(number: &str) -> bool {
@@ -263,6 +258,7 @@ mod tests {
             &dialect,
             &[GlobalAssignment { name: name.to_owned(), value, persist: false, at_start: false }],
         )
+        .map(Option::unwrap_or_default)
     }
 
     #[test]
@@ -286,19 +282,18 @@ mod tests {
     }
 
     #[test]
-    fn mariadb_refuses_persist() {
+    fn mariadb_sets_only_the_current_value() {
         let dialect = Dialect::of("10.11.19-MariaDB").expect("a version");
         let value = GlobalAssignment {
             name: "replica_net_timeout".to_owned(),
             value: AssignedValue::Default,
-            persist: false,
+            persist: true,
             at_start: false,
         };
         let now = statement("x", &dialect, std::slice::from_ref(&value)).expect("it may");
-        assert_eq!(now, "SET GLOBAL slave_net_timeout = DEFAULT");
-        let error =
-            statement("x", &dialect, &[GlobalAssignment { persist: true, ..value }]).expect_err("refused");
-        assert!(error.to_string().contains("option file"), "{error}");
+        assert_eq!(now.as_deref(), Some("SET GLOBAL slave_net_timeout = DEFAULT"));
+        let later = statement("x", &dialect, &[GlobalAssignment { at_start: true, ..value }]);
+        assert_eq!(later.expect("it may"), None);
     }
 
     #[test]
@@ -307,7 +302,7 @@ mod tests {
         let scope = |name: &str, persist, at_start| {
             let value =
                 GlobalAssignment { name: name.to_owned(), value: AssignedValue::Default, persist, at_start };
-            statement("x", &dialect, &[value])
+            statement("x", &dialect, &[value]).map(Option::unwrap_or_default)
         };
         assert_eq!(scope("a", true, false).expect("it may"), "SET PERSIST a = DEFAULT");
         assert_eq!(scope("a", true, true).expect("it may"), "SET PERSIST_ONLY a = DEFAULT");

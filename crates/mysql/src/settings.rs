@@ -31,11 +31,6 @@ pub struct ServerThread {
 
 const GLOBAL_FILTERS: &str =
     "SELECT FILTER_NAME, FILTER_RULE FROM performance_schema.replication_applier_global_filters";
-/// Lists the other MariaDB accounts and roles that bypass `read_only`. The agent's loopback accounts count as one.
-const UNBOUND: &str = "SELECT DISTINCT GRANTEE FROM information_schema.USER_PRIVILEGES \
-     WHERE PRIVILEGE_TYPE = 'READ_ONLY ADMIN' \
-     AND REGEXP_REPLACE(REPLACE(GRANTEE, '\\'', ''), '@(127[.]0[.]0[.]1|::1)$', '@localhost') \
-       <> REGEXP_REPLACE(CURRENT_USER(), '@(127[.]0[.]0[.]1|::1)$', '@localhost') ORDER BY GRANTEE LIMIT 1000";
 
 const PASSWORD_DAYS: &str = "SELECT COALESCE(password_lifetime, @@global.default_password_lifetime) FROM mysql.user \
      WHERE CONCAT(User, '@', Host) = CURRENT_USER()";
@@ -59,8 +54,7 @@ impl MysqlClient {
              SELECT PLUGIN_NAME, PLUGIN_STATUS FROM information_schema.PLUGINS \
                WHERE PLUGIN_NAME LIKE 'rpl\\_semi\\_sync%' OR PLUGIN_NAME IN ('clone', 'METADATA_LOCK_INFO'); \
              SHOW GRANTS; SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())";
-        let more = if link.dialect().has_super_read_only() { String::new() } else { format!("; {UNBOUND}") };
-        let mut sets = link.query(WHAT, format!("{sql}{more}"), until).await?;
+        let mut sets = link.query(WHAT, sql, until).await?;
         // MariaDB shows filters as variables. A missing privilege is reported as a separate finding.
         if link.dialect().has_set_persist()
             && let (Ok(filters), Some(variables)) =
@@ -85,7 +79,6 @@ impl MysqlClient {
             plugins: pairs(1),
             grants: grants_of(sets.get(2)),
             utc_offset_s: first(3).and_then(|text| text.parse().ok()),
-            unbound: sets.get(4).into_iter().flatten().filter_map(|row| text(row, 0)).collect(),
             password_days: days.iter().flatten().find_map(|row| text(row, 0)?.parse().ok()).unwrap_or(0),
         })
     }

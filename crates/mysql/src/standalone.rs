@@ -6,6 +6,7 @@ use xenon_plan::{SqlError, startup_names};
 
 use crate::MysqlClient;
 use crate::link::{Purpose, text, until};
+use crate::literal::quoted;
 
 const WHAT: &str = "preparing the server to run without the agent";
 /// MariaDB's packages maintain the server through this login.
@@ -24,6 +25,24 @@ impl MysqlClient {
         let until = until(deadline);
         let mut link = self.open(Purpose::Changing, until).await?;
         link.query(WHAT, ADD_PACKAGE_ACCOUNT, until).await?;
+        link.quit(until).await;
+        Ok(())
+    }
+
+    /// Gives the administrator the privileges that were the agent's alone, if it exists. Leaves the server read-only.
+    pub async fn free_administrator(&self, user: &str, deadline: Duration) -> Result<(), SqlError> {
+        let until = until(deadline);
+        let mut link = self.open(Purpose::Changing, until).await?;
+        let user = quoted(user);
+        let account = format!("SELECT 1 FROM mysql.user WHERE User = {user} AND Host = '%'");
+        if !link.query(WHAT, account, until).await?.concat().is_empty() {
+            let mut grant = format!("GRANT ALL ON *.* TO {user}@'%'");
+            if link.dialect().has_super_read_only() {
+                grant = format!("SET GLOBAL super_read_only = OFF; {grant}; SET GLOBAL super_read_only = ON");
+            }
+            link.run(WHAT, format!("SET SESSION sql_log_bin = 0; SET GLOBAL read_only = ON; {grant}"), until)
+                .await?;
+        }
         link.quit(until).await;
         Ok(())
     }

@@ -10,7 +10,6 @@ use xenon_gtid::mariadb::{set_of, uuid_of};
 use xenon_mysql::{
     AccountError, AccountRights, AssignedValue, GlobalAssignment, PeerTls, peer_grants, source_at,
 };
-use xenon_plan::SqlError;
 use xenon_plan::primary_tasks::EventState;
 
 /// Shorter than the agent's query timeout.
@@ -66,7 +65,6 @@ async fn server_mariadb_reports_settings() {
         settings.grants
     );
     assert!(!settings.grants[0].contains("IDENTIFIED"), "{:?}", settings.grants);
-    assert!(settings.unbound == ["'root'@'localhost'"], "{:?}", settings.unbound);
 
     let paths = one.mysql_client.server_paths(LONG).await.unwrap();
     let data = one.data_dir();
@@ -136,12 +134,9 @@ async fn server_mariadb_has_accounts_and_variables() {
     };
     client.set_globals(&[to("replica_net_timeout", false)], LONG).await.unwrap();
     assert_eq!(column(&one, "SELECT @@GLOBAL.slave_net_timeout").await, ["7"]);
-    let kept = client.set_globals(&[to("replica_net_timeout", true)], LONG).await;
-    assert!(
-        matches!(&kept, Err(SqlError::Unsupported { why, .. }) if why.contains("option file")),
-        "{kept:?}"
-    );
-    assert!(client.check_globals(&[to("sync_binlog", false)], LONG).await.is_err());
+    let checked = client.check_globals(&[to("max_connect_errors", true), to("back_log", true)], LONG).await;
+    assert_eq!(checked.unwrap().iter().map(|it| it.at_start).collect::<Vec<_>>(), [false, true]);
+    assert_ne!(column(&one, "SELECT @@GLOBAL.max_connect_errors").await, ["7"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

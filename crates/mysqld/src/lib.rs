@@ -36,6 +36,7 @@ pub use logs::unarchived::{LogCursor, LogPiece, Unarchived};
 pub use logs::xa::{LoggedPrepare, XaRepair, XaRepairs, XaState};
 pub use mount_record::{disk_missing, record_mount, recorded_data_dir, remove_mount_record};
 pub use options::Defaults;
+pub use options::kept::KeptVariables;
 pub use options::mysqld_safe::{SafeSection, ignored_mysqld_safe_options};
 pub use options::persisted::{persist_read_only, persisted_settings};
 pub use options::safe_start::missing_safe_start_options;

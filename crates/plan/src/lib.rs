@@ -45,6 +45,7 @@ pub mod primary_tasks;
 mod promote;
 pub mod purge;
 mod query_results;
+pub mod read_only_admin;
 mod read_only_watch;
 pub mod readers;
 pub mod rebuild;
@@ -96,8 +97,8 @@ pub use overload::{Overload, Witnessed};
 pub use peer_logins::PeerLogins;
 pub use promote::{NO_TIMEOUT_MS, has_marker, is_promoted};
 pub use query_results::{
-    AccountCheck, BinlogPosition, Classification, Committing, LogPaths, PrivilegedObject, Purged, Search,
-    ServerPaths, ServerSettings,
+    AccountCheck, BinlogPosition, Classification, Committing, LogPaths, Purged, Search, ServerPaths,
+    ServerSettings,
 };
 pub use read_only_watch::ReadOnlyWatch;
 pub use restart::{RestartDecision, RestartPolicy};

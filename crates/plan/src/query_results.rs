@@ -120,8 +120,6 @@ pub struct ServerSettings {
     pub grants: Vec<String>,
     /// The server's offset from UTC, seconds.
     pub utc_offset_s: Option<i64>,
-    /// Accounts other than the agent's that bypass `read_only` (MariaDB), such as `'root'@'localhost'`.
-    pub unbound: Vec<String>,
     /// The password lifetime of the agent's account; 0 if unlimited or unknown.
     pub password_days: u64,
 }
@@ -131,15 +129,4 @@ impl ServerSettings {
     pub fn dialect(&self) -> Dialect {
         self.variables.get("version").and_then(|version| Dialect::parse(version)).unwrap_or(Dialect::OLDEST)
     }
-}
-
-/// A routine, trigger, view or event whose definer may write on a read-only server.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PrivilegedObject {
-    /// The type in lower case, such as `procedure`.
-    pub kind: String,
-    /// The database and the name, such as `app.put`.
-    pub name: String,
-    /// The account or role that the object runs as.
-    pub definer: String,
 }

@@ -15,7 +15,7 @@ cases! {
         steps: &[Only(MariaDb), Refused("gtid_domain_id is 7")],
     },
     a_row_written_on_a_replica: Case {
-        setting: "An account with `READ_ONLY ADMIN` writes on a replica",
+        setting: "The agent's account writes on a replica",
         outcome: "The node is [INVALID](../repair/node.md#resolve-errant-transactions) within seconds.",
         options: &[],
         steps: &[

@@ -92,6 +92,7 @@ mod power_lost;
 mod primary_shut_down;
 mod primary_tasks;
 mod purge;
+mod read_only_admin;
 mod read_only_start;
 mod rebuild;
 mod rebuild_admission;

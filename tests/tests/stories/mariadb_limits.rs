@@ -79,29 +79,3 @@ async fn killed_commit_is_reported_and_waiting_clients_are_disconnected_without_
         .await?;
     cluster.end()
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn doctor_names_objects_with_a_privileged_definer() -> Result<()> {
-    let (story, leader) = start(2).await?;
-    for statement in [
-        "CREATE USER plain",
-        "CREATE PROCEDURE app.put() INSERT INTO app.t VALUES (50)",
-        "CREATE FUNCTION app.one() RETURNS INT DETERMINISTIC RETURN 1",
-        "CREATE TRIGGER app.audit BEFORE INSERT ON app.t FOR EACH ROW SET @seen = 1",
-        "CREATE VIEW app.ids AS SELECT id FROM app.t",
-        "CREATE EVENT app.sweep ON SCHEDULE EVERY 1 DAY DO DO 1",
-        "CREATE PROCEDURE app.safe_invoker() SQL SECURITY INVOKER DO 1",
-        "CREATE DEFINER = plain PROCEDURE app.safe_definer() DO 1",
-        "CREATE SQL SECURITY INVOKER VIEW app.safe_view AS SELECT 1",
-    ] {
-        story.run_on(leader, statement).await?;
-    }
-    let text = story.doctor_warning(leader, "privileged-definers", HEALS).await?;
-    for object in
-        ["procedure app.put", "function app.one", "trigger app.audit", "view app.ids", "event app.sweep"]
-    {
-        ensure!(text.contains(object), "{object}: {text}");
-    }
-    ensure!(!text.contains("safe_") && !text.contains("sys."), "{text}");
-    story.cluster.end()
-}

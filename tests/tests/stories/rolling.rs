@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use xenon_testkit::Flavor;
+use xenon_testkit::{Flavor, LocalCluster, Options};
 use xenon_tests::http::{self, HttpResponse};
 use xenon_tests::{COMES_UP, HEALS, OUTAGE_TIMEOUT, STATEMENT_TIMEOUT, Story, options};
 
@@ -54,6 +54,40 @@ async fn static_variable_restarts_all_with_one_switchover() -> Result<()> {
     ensure!(served_by.len() == 2 && served_by[0] == leader, "one switchover: {served_by:?}");
     story.end(2, Vec::new()).await?;
     Ok(())
+}
+
+/// The agents keep the values for a server without `SET PERSIST`.
+async fn keeps_variables(options: Options) -> Result<()> {
+    let (story, leader) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    for (setting, why) in [
+        ("back_log=abc", "would not start"),
+        ("foreign_key_checks=0", "would not start"),
+        ("datadir=/nonexistent", "may not find files"),
+        ("report_password=x", "secret"),
+    ] {
+        let refused = xenoncli(&story, leader, &["rolling", "set", setting]).await;
+        ensure!(refused.as_ref().is_err_and(|error| format!("{error:#}").contains(why)), "{refused:?}");
+    }
+    xenoncli(&story, leader, &["rolling", "set", "max_connections=444", "time_zone=+02:00", "back_log=77"])
+        .await?;
+    let has_all = "DUAL WHERE @@max_connections = 444 AND @@time_zone = '+02:00' AND @@back_log = 77";
+    for node in 0..2 {
+        story.wait_for_count(node, has_all, 1).await?;
+    }
+    xenoncli(&story, leader, &["rolling", "set", "time_zone=default"]).await?;
+    let kept = story.cluster.status(leader).await?.persisted_variables.unwrap_or_default();
+    ensure!(kept.keys().eq(["back_log", "max_connections"]), "{kept:?}");
+    story.cluster.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_keeps_variables_over_a_restart() -> Result<()> {
+    keeps_variables(xenon_tests::options_of(Flavor::MariaDb, 2)?).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_mysql_5_7_keeps_variables_over_a_restart() -> Result<()> {
+    keeps_variables(xenon_tests::options_of_release("5.7.20", 2)?).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

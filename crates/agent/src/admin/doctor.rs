@@ -31,8 +31,6 @@ use xenon_plan::import::settings::noticeable;
 use xenon_plan::{HostError, ServerSettings, SqlError};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for listing the definers of stored objects.
-const DEFINERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long one query of a server may take.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout for file access and name lookups, which hang if a network disk or DNS server does.
@@ -125,10 +123,6 @@ impl DoctorRun {
                     let rows_min = checks::slow_replicas::KEYLESS_ROWS_MIN;
                     let tables = self.context.mysql_client.keyless_tables(rows_min, SERVER_TIMEOUT).await;
                     checks::slow_replicas::primary_keys(tables, &mut found);
-                }
-                if !settings.dialect().has_super_read_only() && check_context.leads {
-                    let objects = self.context.mysql_client.privileged_objects(DEFINERS_TIMEOUT).await;
-                    checks::definers::check(objects, &mut found);
                 }
                 if settings.dialect().has_mariadb_backup() {
                     let tool = find_backup_tools(Tool::Mariabackup, &self.context.backup_tool_paths())

@@ -1,6 +1,7 @@
 //! Validates and sets global variables at an operator's request.
 
 use super::QUERY_TIMEOUT;
+use super::kept_globals::KeptChanges;
 use crate::io::Context;
 use xenon_api::{Assignment, CheckedGlobal, Reply, Response, Value};
 use xenon_config::{Config, SysVars};
@@ -27,11 +28,20 @@ fn without_values(error: &SqlError, names: &[String]) -> String {
 
 pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Reply {
     let (names, values) = to_global_values(assignments);
+    let kept = match Box::pin(KeptChanges::check(context, &values)).await {
+        Ok(kept) => kept,
+        Err(error) => return not_persisted(&error),
+    };
     match context.mysql_client.set_globals(&values, QUERY_TIMEOUT).await {
         Ok(()) => {
+            if let Err(error) = kept.save(context).await {
+                return not_persisted(&error.context("the values hold only until mysqld restarts"));
+            }
             // The status after a `rolling set` must not show the previous values.
-            if values.iter().any(|value| value.persist) {
-                crate::io::installation::read_persisted_variables(context).await;
+            if values.iter().any(|value| value.persist)
+                && let Ok(dialect) = context.mysql_client.server_dialect(QUERY_TIMEOUT).await
+            {
+                crate::io::installation::read_persisted_variables(context, &dialect).await;
             }
             let message = format!("{} set on {}, and on no other node", names.join(", "), context.me);
             Reply::done(message)
@@ -42,7 +52,7 @@ pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Repl
 
 /// Dry run for a cluster-wide change: returns how this server would apply the values, or why they are refused.
 pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Reply {
-    let (names, values) = to_global_values(assignments);
+    let (names, mut values) = to_global_values(assignments);
     if let Some(refused) = values
         .iter()
         .find_map(|value| config_conflict(&context.config, value).or_else(|| fails_doctor(value)))
@@ -51,6 +61,12 @@ pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Re
     }
     match context.mysql_client.check_globals(&values, QUERY_TIMEOUT).await {
         Ok(found) => {
+            for (value, found) in values.iter_mut().zip(&found) {
+                value.at_start = found.at_start;
+            }
+            if let Err(error) = Box::pin(KeptChanges::check(context, &values)).await {
+                return not_persisted(&error);
+            }
             let variables = found.into_iter().map(|it| CheckedGlobal {
                 name: it.name,
                 value: it.value,
@@ -60,6 +76,13 @@ pub(super) async fn check(context: &Context, assignments: Vec<Assignment>) -> Re
         }
         Err(error) => refusal_for(&error, &names),
     }
+}
+
+fn not_persisted(error: &anyhow::Error) -> Reply {
+    Reply::refused(
+        format!("{error:#}"),
+        "correct that, or write the setting into the option file of every node",
+    )
 }
 
 /// Refuses a value that `xenoncli doctor` reports as an error. `DEFAULT` passes: the variables whose default is an error

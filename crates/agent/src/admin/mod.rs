@@ -13,6 +13,7 @@ mod frames;
 mod globals;
 mod hooks;
 mod host_facts;
+mod kept_globals;
 mod next_start;
 mod preflight;
 mod replication_tls;

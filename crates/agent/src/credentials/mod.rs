@@ -32,6 +32,8 @@ pub(crate) struct Credentials {
     pending: watch::Sender<Option<String>>,
     /// The results of the task in [`warnings`].
     warnings: watch::Sender<Vec<Warning>>,
+    /// The statements that give the agent's account `READ_ONLY ADMIN` back at the next start of mysqld.
+    pub(crate) regrant: watch::Sender<Option<String>>,
 }
 
 impl Credentials {
@@ -41,6 +43,7 @@ impl Credentials {
             stages: watch::Sender::default(),
             pending: watch::Sender::new(None),
             warnings: watch::Sender::default(),
+            regrant: watch::Sender::default(),
         }
     }
 

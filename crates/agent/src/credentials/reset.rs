@@ -1,4 +1,5 @@
-//! Restores the agent's account at the next start of a server that has refused all its passwords.
+//! Restores the agent's account at the next start of a server that has refused all its passwords, or on which the account
+//! lacks `READ_ONLY ADMIN`.
 
 use crate::io::Context;
 use crate::io::store::status_of;
@@ -15,11 +16,24 @@ const DIR: &str = "reset-account";
 const FILE: &str = "init.sql";
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Returns the argument that makes mysqld reset the account, if that is due.
-///
+/// Returns the argument that makes mysqld repair the account, if that is due.
+pub(crate) async fn argument(context: &Arc<Context>, options: &MysqldOptions) -> Result<Option<String>> {
+    let regrant = context.credentials.regrant.send_replace(None);
+    let Some(script) = reset_script(context, options).await?.or(regrant) else { return Ok(None) };
+    let dir = std::path::absolute(context.meta_dir().join(DIR))?;
+    let place = dir.clone();
+    let options = options.clone();
+    spawn_blocking(move || write(&place, script.into_bytes(), &options))
+        .await?
+        .context("cannot prepare the reset of the agent's account")?;
+    let argument = format!("--init-file={}", dir.join(FILE).display());
+    tokio::spawn(remove_after_start(Arc::clone(context), dir));
+    Ok(Some(argument))
+}
+
 /// A mistyped `mysql.passwd` must not replace the password of an operator's account. The agent therefore resets only an
 /// account that it has created, one whose new password all members have accepted, or one that comes from a backup.
-pub(crate) async fn argument(context: &Arc<Context>, options: &MysqldOptions) -> Result<Option<String>> {
+async fn reset_script(context: &Context, options: &MysqldOptions) -> Result<Option<String>> {
     let account = xenon_restore::agent_account(&context.config_in_use());
     if !context.mysql_client.passwords().take_denial() || account.password.is_empty() {
         return Ok(None);
@@ -32,20 +46,12 @@ pub(crate) async fn argument(context: &Arc<Context>, options: &MysqldOptions) ->
         return Ok(None);
     }
     let script = xenon_mysql::reset_script(&account, &program_dialect(&options.mysqld).await?);
-    let dir = std::path::absolute(context.meta_dir().join(DIR))?;
-    let place = dir.clone();
-    let options = options.clone();
-    spawn_blocking(move || write(&place, script.into_bytes(), &options))
-        .await?
-        .context("cannot prepare the reset of the agent's account")?;
     let text = format!(
         "mysqld has refused the agent's passwords, so this start resets the account {}",
         account.user
     );
     context.events.push(EventKind::Mysqld, text);
-    let argument = format!("--init-file={}", dir.join(FILE).display());
-    tokio::spawn(remove_after_start(Arc::clone(context), dir));
-    Ok(Some(argument))
+    Ok(Some(script))
 }
 
 /// The argument replaces the operator's own `init_file`, so the script includes its statements. Blocking.

@@ -17,7 +17,9 @@ use tokio::task::spawn_blocking;
 use xenon_api::{Code, EventKind, Severity, SystemTables, UpgradeFacts, Warning};
 use xenon_dialect::{Dialect, server_name};
 use xenon_mysql::link::text;
-use xenon_mysqld::{accepts_native_passwords, has_old_system_tables, program_dialect, rejected_option};
+use xenon_mysqld::{
+    KeptVariables, accepts_native_passwords, has_old_system_tables, program_dialect, rejected_option,
+};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const STARTUP_INTERVAL: Duration = Duration::from_secs(1);
@@ -111,34 +113,56 @@ async fn watch_process(context: &Context, pid: Option<i32>) {
             break server;
         }
     };
+    let accounts = async {
+        if let Err(error) = Box::pin(super::bootstrap::trust_function_creators(context)).await {
+            tracing::warn!("log_bin_trust_function_creators is set at the next start of mysqld: {error:#}");
+        }
+        if !server.dialect.has_super_read_only() {
+            Box::pin(super::read_only_admin::watch(context)).await;
+        }
+    };
+    tokio::join!(Box::pin(watch_files(context, &server)), accounts);
+}
+
+async fn watch_files(context: &Context, server: &Running) {
     let mut logs = LogFiles::default();
     loop {
         if let Err(error) = Box::pin(logs.reopen_moved(context, &server.data_dir)).await {
             tracing::debug!(%error, "the server's logs are reopened at the next check");
         }
-        match compare(context, &server).await {
+        match compare(context, server).await {
             Ok(comparison) if comparison.system_tables == SystemTables::Upgrading => {
-                Box::pin(upgrade_tables(context, &server)).await;
+                Box::pin(upgrade_tables(context, server)).await;
                 continue;
             }
             Ok(comparison) => {
                 let is_managed = !context.config.mysql.monitor_disabled;
-                context.installation.versions.send_replace(is_managed.then(|| comparison.facts(&server)));
-                context.installation.warnings.send_replace(warnings(context, &server, &comparison));
+                context.installation.versions.send_replace(is_managed.then(|| comparison.facts(server)));
+                context.installation.warnings.send_replace(warnings(context, server, &comparison));
             }
             // A package manager removes the program for a moment, and doctor reports a lasting problem.
             Err(error) => tracing::debug!("cannot compare mysqld with its installation: {error:#}"),
         }
-        if server.dialect.has_set_persist() {
-            read_persisted_variables(context).await;
-        }
+        read_persisted_variables(context, &server.dialect).await;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
 /// The status compares nothing for a server that does not answer.
-pub(crate) async fn read_persisted_variables(context: &Context) {
-    let variables = context.mysql_client.persisted_variables(QUERY_TIMEOUT).await.ok();
+pub(crate) async fn read_persisted_variables(context: &Context, dialect: &Dialect) {
+    let mut variables = if dialect.has_set_persist() {
+        context.mysql_client.persisted_variables(QUERY_TIMEOUT).await.ok()
+    } else {
+        let meta_dir = context.meta_dir().to_owned();
+        let kept = spawn_blocking(move || KeptVariables::read(&meta_dir)).await;
+        kept.ok().and_then(Result::ok).map(|kept| kept.0)
+    };
+    // A value that is no number or switch may hold a secret.
+    for value in variables.iter_mut().flat_map(BTreeMap::values_mut) {
+        if value.parse::<f64>().is_err() && !matches!(value.as_str(), "ON" | "OFF") {
+            "set".clone_into(value);
+        }
+    }
     context.installation.persisted_variables.send_replace(variables);
 }
 

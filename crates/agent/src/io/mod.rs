@@ -28,6 +28,7 @@ pub(crate) mod package_hold;
 mod port_threads;
 pub(crate) mod process;
 mod questions;
+mod read_only_admin;
 pub(crate) mod rebuild;
 mod rescue;
 mod rescue_server;

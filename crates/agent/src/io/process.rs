@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use xenon_config::Config;
-use xenon_mysqld::{ExitRecord, Mysqld, MysqldOptions, StartError};
+use xenon_mysqld::{ExitRecord, KeptVariables, Mysqld, MysqldOptions, StartError};
 use xenon_node::Input as NodeInput;
 
 const FIND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,16 +19,18 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Servers before 8.0.29 ignore this option and are configured differently.
 const NO_EXPIRY: &str = "--loose-binlog-expire-logs-auto-purge=OFF";
 
-/// Builds mysqld's launch options from the config.
+/// Builds mysqld's launch options from the config and the persisted variables.
 pub(crate) fn options(config: &Config) -> MysqldOptions {
     let candidates = config.mysqld_candidates();
     let mysqld =
         candidates.iter().find(|path| path.is_file()).or(candidates.first()).cloned().unwrap_or_default();
+    // A start reports a file that cannot be read.
+    let kept = KeptVariables::read(&config.raft.meta_datadir).unwrap_or_default();
     MysqldOptions {
         data_dir: None,
         mysqld,
         defaults_file: config.mysql.defaults_file.clone(),
-        extra_args: config.mysql.mysqld_args.clone(),
+        extra_args: config.mysql.mysqld_args.iter().cloned().chain(kept.arguments()).collect(),
         user: config.mysql.user.clone(),
         meta_dir: config.raft.meta_datadir.clone(),
     }
@@ -140,6 +142,7 @@ pub(super) async fn start(
 
 async fn start_arguments(context: &Arc<Context>, options: &MysqldOptions) -> anyhow::Result<Vec<String>> {
     super::package_hold::require_released(&context.config_path)?;
+    KeptVariables::read(context.meta_dir())?;
     let mut arguments = super::bootstrap::prepare_start(context, options).await?;
     arguments.extend(crate::credentials::reset::argument(context, options).await?);
     Ok(arguments)

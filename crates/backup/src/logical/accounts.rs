@@ -7,6 +7,7 @@ use xenon_mysql::OWN_ACCOUNTS;
 use xenon_mysql::literal::{identifier, quoted};
 use xenon_plan::SqlError;
 use xenon_plan::import::is_provider_account;
+use xenon_plan::read_only_admin::AGENT_ROLE;
 
 use super::connection::{Connection, bytes, strings};
 use super::definition::find;
@@ -47,6 +48,11 @@ fn is_hostless_role(connection: &Connection, (_, host): &AccountName) -> bool {
 /// Every MariaDB has this role.
 fn is_public(connection: &Connection, name: &AccountName) -> bool {
     is_hostless_role(connection, name) && name.0 == "PUBLIC"
+}
+
+/// An agent may create this role at any time, and depends on it from then on.
+pub(super) fn agent_role() -> AccountName {
+    (AGENT_ROLE.to_owned(), String::new())
 }
 
 fn in_sql(connection: &Connection, name: &AccountName) -> String {
@@ -110,7 +116,7 @@ fn show(connection: &Connection, name: &AccountName) -> [String; 2] {
     let create = if is_public(connection, name) {
         "SELECT NULL".to_owned()
     } else if is_hostless_role(connection, name) {
-        format!("SELECT {}", quoted(&format!("CREATE ROLE {account}")))
+        format!("SELECT {}", quoted(&format!("CREATE ROLE IF NOT EXISTS {account}")))
     } else {
         format!("SHOW CREATE USER {account}")
     };
@@ -142,7 +148,7 @@ pub(super) async fn drop_others(
     kept: &BTreeSet<AccountName>,
 ) -> Result<(), SqlError> {
     for name in names(target).await? {
-        if kept.contains(&name) || is_public(target, &name) {
+        if kept.contains(&name) || is_public(target, &name) || name == agent_role() {
             continue;
         }
         let kind = if is_hostless_role(target, &name) { "ROLE" } else { "USER" };

@@ -1,15 +1,12 @@
 //! Doctor checks specific to MariaDB.
 
-use super::{CheckContext, Findings, rights};
+use super::{Findings, rights};
 use std::collections::BTreeSet;
 use xenon_api::Level;
 use xenon_plan::{HostError, ServerSettings};
 
-/// Limit on the accounts that one finding lists.
-const LISTED_ACCOUNTS_MAX: usize = 10;
-
 /// Checks the plugins, GTID domains and accounts of a MariaDB server.
-pub fn server(settings: &ServerSettings, check_context: &CheckContext, found: &mut Findings) {
+pub fn server(settings: &ServerSettings, found: &mut Findings) {
     let variables = &settings.variables;
     if !settings.plugins.contains_key("metadata_lock_info") {
         found.add(
@@ -30,9 +27,6 @@ pub fn server(settings: &ServerSettings, check_context: &CheckContext, found: &m
         );
     }
     domains(variables.get("gtid_binlog_pos").map(String::as_str).unwrap_or_default(), found);
-    if check_context.leads {
-        read_only_bypass(&settings.unbound, found);
-    }
     rights::administrator(settings, found);
 }
 
@@ -55,28 +49,6 @@ fn domains(position: &str, found: &mut Findings) {
              LOGS DELETE_DOMAIN_ID = (…)",
         );
     }
-}
-
-/// Reports accounts that bypass `read_only`. Only the leader does so, because all nodes have the same accounts.
-fn read_only_bypass(accounts: &[String], found: &mut Findings) {
-    let check = "writes-on-replicas";
-    if accounts.is_empty() {
-        return found.ok(check, "no account but the agent's can write on a replica");
-    }
-    let named = accounts.iter().take(LISTED_ACCOUNTS_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
-    let more = match accounts.len().saturating_sub(LISTED_ACCOUNTS_MAX) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    found.add(
-        check,
-        Level::Warn,
-        format!(
-            "{named}{more} can write on a replica, because READ_ONLY ADMIN bypasses read_only: one such write stops \
-             its replication"
-        ),
-        format!("on the primary: REVOKE READ_ONLY ADMIN ON *.* FROM {named}"),
-    );
 }
 
 /// Reports on mariadb-backup. `tool` is its version, or the reason why it is unavailable.
@@ -113,6 +85,7 @@ pub fn start(lacks: &[&str], found: &mut Findings) {
 
 #[cfg(test)]
 mod tests {
+    use super::super::CheckContext;
     use super::*;
 
     fn good() -> ServerSettings {
@@ -190,17 +163,6 @@ mod tests {
         let mut by_hand = good();
         by_hand.variables.insert("rpl_semi_sync_master_wait_point".to_owned(), "AFTER_COMMIT".to_owned());
         assert_eq!(failed_checks(&by_hand, false), [], "no restart is needed for what the agent sets");
-    }
-
-    #[test]
-    fn leader_reports_accounts_that_bypass_read_only() {
-        let mut settings = good();
-        settings.unbound = vec!["'root'@'localhost'".to_owned(), "'dba'@'%'".to_owned()];
-        assert_eq!(failed_checks(&settings, false), []);
-        assert_eq!(failed_checks(&settings, true), [("writes-on-replicas".to_owned(), Level::Warn)]);
-        let mut found = Findings::default();
-        read_only_bypass(&settings.unbound, &mut found);
-        assert!(found.0[0].3.ends_with("FROM 'root'@'localhost', 'dba'@'%'"), "{found:?}");
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The rules of `xenoncli doctor`: they turn the facts that an agent has collected into findings with hints.
 
 pub mod connectivity;
-pub mod definers;
 pub mod encryption;
 mod host_facts;
 mod machine;
@@ -95,7 +94,7 @@ pub fn server(
     series::check(settings, found);
     variables::check(settings, check_context, found);
     if settings.dialect().is_mariadb() {
-        return mariadb::server(settings, check_context, found);
+        return mariadb::server(settings, found);
     }
     semi_sync(&settings.plugins, host.is_some_and(|host| host.semi_sync_files), found);
     let has_file = host.is_none_or(|host| host.clone_file);

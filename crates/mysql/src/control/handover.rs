@@ -80,7 +80,7 @@ impl Control {
         let still_writing = match (is_mariadb, has_privileged_routines) {
             (false, _) => self.drain_xa(deadline).await?,
             (true, true) => self.disconnect_clients(deadline).await?,
-            (true, false) => self.end_events(deadline).await?,
+            (true, false) => self.end_exempt_writers(deadline).await?,
         };
         if let Some(reason) = still_writing {
             return Ok(Err(reason));
@@ -140,15 +140,16 @@ impl Control {
         self.wait_for_exit(&killed, deadline).await
     }
 
-    /// Kills the running events, and waits until their last commits have finished.
-    async fn end_events(&mut self, deadline: Instant) -> Result<Option<StillWriting>, SqlError> {
+    /// Kills the running events and the sessions that `read_only` does not stop, and waits until their last commits have finished.
+    async fn end_exempt_writers(&mut self, deadline: Instant) -> Result<Option<StillWriting>, SqlError> {
         let all = sessions(self.link()?, WHAT, until(QUERY_TIMEOUT)).await?;
-        let events: Vec<u32> =
-            all.iter().filter(|session| session.runs_event()).map(|session| session.id).collect();
-        for id in &events {
+        let exempt = self.mysql_client.exempt_sessions();
+        let writing = all.iter().filter(|session| session.runs_event() || exempt.contains(session));
+        let writing: Vec<u32> = writing.map(|session| session.id).collect();
+        for id in &writing {
             kill(self.link()?, *id, WHAT, until(QUERY_TIMEOUT)).await?;
         }
-        self.wait_for_exit(&events, deadline).await
+        self.wait_for_exit(&writing, deadline).await
     }
 
     async fn wait_for_exit(

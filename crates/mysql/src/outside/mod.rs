@@ -11,6 +11,7 @@ mod writers;
 
 pub use facts::OWN_ACCOUNTS;
 pub use login::settle_tls;
+pub(crate) use writers::passes_read_only;
 
 use std::time::Duration;
 

@@ -29,26 +29,34 @@ const SESSIONS: &str = "SELECT USER, HOST, ID, DB IS NOT NULL, COMMAND = 'Sleep'
      ID = CONNECTION_ID() OR COMMAND LIKE 'Binlog Dump%' FROM information_schema.PROCESSLIST \
      WHERE COMMAND <> 'Killed'";
 
+/// Returns the condition that a row of `mysql.global_priv` has one of these privileges.
+fn has(bits: u64) -> String {
+    format!("(CAST(JSON_VALUE(Priv, '$.access') AS UNSIGNED) & {bits} <> 0)")
+}
+
+/// Returns the condition that a row of `mysql.global_priv` can write in spite of `read_only`.
+pub(crate) fn passes_read_only(dialect: &Dialect) -> String {
+    // The server adds privileges to a grant of SUPER that an older version has stored.
+    let super_writes =
+        format!("({} OR IFNULL(JSON_VALUE(Priv, '$.version_id'), 0) < 101100)", dialect.lets_super_write());
+    format!("{} AND ({} OR {super_writes})", has(READ_ONLY_ADMIN | SUPER), has(READ_ONLY_ADMIN))
+}
+
 /// Selects the fields of each [`Grantee`], with a fourth column for the roles that everyone has, and then the role grants.
 fn mariadb_grantees(dialect: &Dialect) -> String {
-    let has = |bits: u64| format!("(CAST(JSON_VALUE(Priv, '$.access') AS UNSIGNED) & {bits} <> 0)");
     let is_off = |key: &str| format!("IFNULL(JSON_VALUE(Priv, '$.{key}'), '0') IN ('0', 'false')");
     // The packages give root the socket plugin, and a password hash that nothing matches.
     let is_socket_only = "(JSON_VALUE(Priv, '$.plugin') <=> 'unix_socket' AND NOT JSON_EXISTS(Priv, '$.auth_or') \
          OR JSON_VALUE(Priv, '$.authentication_string') <=> 'invalid' AND Host = 'localhost')";
-    // The server adds privileges to a grant of SUPER that an older version has stored.
-    let super_writes =
-        format!("({} OR IFNULL(JSON_VALUE(Priv, '$.version_id'), 0) < 101100)", dialect.lets_super_write());
     // The agent's `init_connect` admits everyone who can see a grant of REPLICATION SLAVE.
     format!(
         "SELECT User, Host, {} AND {} AND NOT {is_socket_only}, User = 'PUBLIC' AND Host = '', \
-         {} OR {} AND {super_writes}, {} OR u.User IN (SELECT User FROM mysql.db WHERE 'mysql' LIKE Db), \
+         {}, {} OR u.User IN (SELECT User FROM mysql.db WHERE 'mysql' LIKE Db), \
          {} OR {EXECUTES_SOMETHING} FROM mysql.global_priv u ORDER BY 1, 2; \
          SELECT User, Host, Role, '' FROM mysql.roles_mapping",
         is_off("is_role"),
         is_off("account_locked"),
-        has(READ_ONLY_ADMIN),
-        has(SUPER),
+        passes_read_only(dialect),
         has(SELECT | SUPER | REPLICATION_SLAVE | CONNECTION_ADMIN),
         has(EXECUTE),
     )

@@ -1,5 +1,6 @@
 //! The options that mysqld would start with. The server's own program reads the option file.
 
+pub(crate) mod kept;
 pub(crate) mod mysqld_safe;
 pub(crate) mod persisted;
 pub(crate) mod print_defaults;

@@ -23,7 +23,7 @@ pub async fn rejected_option(
 ) -> io::Result<Option<String>> {
     let check: &[&str] = match dialect {
         _ if dialect.has_validate_config() => &["--validate-config"],
-        _ if dialect.is_mariadb() => &["--help", "--verbose"],
+        _ if dialect.is_mariadb() || dialect.is_mysql57() => &["--help", "--verbose"],
         _ => return Ok(None),
     };
     let owned = options.clone();
@@ -79,7 +79,7 @@ fn write_options(options: &MysqldOptions, plugins: &[String]) -> io::Result<temp
     Ok(dir)
 }
 
-fn escaped(value: &str) -> String {
+pub(super) fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 

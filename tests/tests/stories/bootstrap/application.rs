@@ -58,6 +58,36 @@ async fn forms_nothing_from_a_failed_script(nodes: &NewNodes) -> Result<()> {
     cluster.start_agent(0).map(drop)
 }
 
+/// The administrator does an operator's work, but cannot keep a write from the replicas.
+async fn administrator_cannot_switch_the_log_off(nodes: &NewNodes) -> Result<()> {
+    let cluster = &nodes.story.cluster;
+    let primary = cluster.wait_all_following(1, HEALS).await?.value;
+    let mut admin = cluster.admin(primary).await?;
+    let agent_as_role = "GRANT xenon@localhost TO CURRENT_USER";
+    for statement in ["SET sql_log_bin = 0", "GRANT SUPER ON *.* TO CURRENT_USER", agent_as_role] {
+        ensure!(admin.run(statement, STATEMENT_TIMEOUT).await.is_err(), "{statement}");
+    }
+    let shop = Account { user: "shop".to_owned(), password: PASSWORD.to_owned() };
+    let mut client = Sql::connect(&cluster.node(primary)?, &shop).await?;
+    let session: u64 = client.row("SELECT CONNECTION_ID()", STATEMENT_TIMEOUT).await?;
+    for statement in [
+        "CREATE USER reader IDENTIFIED BY 'for-tests'",
+        "GRANT ALL ON my_shop.* TO reader",
+        "CREATE DEFINER = root@localhost FUNCTION my_shop.draw() RETURNS DOUBLE RETURN RAND()",
+        "CREATE DEFINER = shop TRIGGER my_shop.seen BEFORE DELETE ON my_shop.seeds FOR EACH ROW SET @seen = 1",
+        &format!("KILL {session}"),
+    ] {
+        admin.run(statement, STATEMENT_TIMEOUT).await?;
+    }
+    for node in 0..2 {
+        nodes
+            .story
+            .wait_for_count(node, "information_schema.TRIGGERS WHERE TRIGGER_NAME = 'seen'", 1)
+            .await?;
+    }
+    Ok(())
+}
+
 async fn seeds_once_and_copies_to_a_node_that_cannot_start(flavor: Flavor) -> Result<()> {
     let nodes = create(flavor)?;
     let cluster = &nodes.story.cluster;
@@ -74,6 +104,7 @@ async fn seeds_once_and_copies_to_a_node_that_cannot_start(flavor: Flavor) -> Re
     ensure!(first.len() == 1, "{first:?}");
     let mut sql = Sql::connect(&cluster.node(0)?, &account).await?;
     ensure!(sql.run("CREATE DATABASE myXshop", STATEMENT_TIMEOUT).await.is_err(), "the grant is a pattern");
+    administrator_cannot_switch_the_log_off(&nodes).await?;
 
     let file = cluster.node(2)?.defaults_file();
     fs::write(&file, fs::read_to_string(&file)? + "default_time_zone=Shop/Time\n")?;

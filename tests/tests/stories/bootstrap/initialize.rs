@@ -108,6 +108,14 @@ async fn has_options_and_accounts(story: &Story, admin: &Account) -> Result<()> 
         write.is_err_and(|error| format!("{error:#}").contains("1290")),
         "read_only binds the administrator"
     );
+    // MySQL 5.7 has no privilege that allows an administrator's work without this.
+    if story.cluster.base().template() != xenon_options::Template::MySql57 {
+        let unlogged = sql.run("SET sql_log_bin = 0", STATEMENT_TIMEOUT).await;
+        ensure!(
+            unlogged.is_err_and(|error| format!("{error:#}").contains("1227")),
+            "the log can be switched off"
+        );
+    }
     let agent = Account { user: "xenon".to_owned(), password: AGENT_PASSWORD.to_owned() };
     let unlock =
         if story.cluster.base().flavor == Flavor::MySql { "SET GLOBAL super_read_only = 0;" } else { "" };

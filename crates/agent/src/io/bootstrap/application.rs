@@ -88,7 +88,7 @@ async fn save(path: PathBuf, reason: String) -> Result<()> {
 async fn run_while_writable(context: &Context, config: &Config, scripts: &[Script]) -> Result<()> {
     let agent = &context.mysql_client;
     agent.control(CONTROL_TIMEOUT).await?.open_for_writes(CONTROL_TIMEOUT).await?;
-    // Stored objects run as their creator, and those of the agent's account could write on a MariaDB replica.
+    // As the agent, a script could write outside the binary log, and its stored objects would run as the agent.
     let client = match &config.bootstrap.admin_passwd {
         Some(password) => MysqlClient::new(MysqlClientOptions {
             user: config.bootstrap.admin_user.clone(),

@@ -8,6 +8,7 @@ mod initialize;
 mod restore;
 
 pub(crate) use application::unfinished_application;
+pub(super) use arguments::trust_function_creators;
 pub(crate) use founder::prepare_founder;
 pub(crate) use initialize::is_empty_on_disk;
 pub(super) use initialize::prepare_start;

@@ -160,16 +160,20 @@ impl Checksums {
     ) -> Result<Vec<String>, CopyError> {
         let tables = self.tables.iter().map(|table| &table.names);
         let programs = self.objects.programs.iter().map(|program| &program.names);
-        let compared = ComparedGrants::new(
-            &self.privileges & &known_privileges(connection).await?,
-            tables.chain(programs),
-        );
+        let mut privileges = &self.privileges & &known_privileges(connection).await?;
+        // The agents revoke these (F3).
+        privileges.remove("READ_ONLY ADMIN");
+        if connection.dialect.is_mariadb() && connection.dialect.lets_super_write() {
+            privileges.remove("SUPER");
+        }
+        let compared = ComparedGrants::new(privileges, tables.chain(programs));
         // The node may have an account for a host name, and ignore it.
         let mut skipped: BTreeSet<_> = super::accounts::names(connection).await?.into_iter().collect();
         for account in &own.accounts {
             skipped.remove(&account.name);
         }
         skipped.extend(exempt.kept_accounts.iter().cloned());
+        skipped.insert(super::accounts::agent_role());
         let outlines = |objects: &Objects| {
             let accounts = objects.accounts.iter().filter(|account| !account.is_in(&skipped));
             accounts.map(|account| compared.outline(account)).collect()

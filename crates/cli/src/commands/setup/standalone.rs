@@ -8,7 +8,7 @@ use anyhow::Context;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use xenon_dialect::Dialect;
-use xenon_mysqld::{Defaults, MysqldOptions};
+use xenon_mysqld::{Defaults, KeptVariables, MysqldOptions};
 use xenon_options::Template;
 
 pub(super) const STANDALONE_FILE: &str = "/etc/mysql/xenon-standalone.cnf";
@@ -81,6 +81,9 @@ pub(super) fn install(
         .filter(|it| !it.names().any(|name| defaults.has(name)));
     let mut options: Vec<(&str, String)> =
         supplied.map(|setting| (setting.name, setting.value.to_owned())).collect();
+    if !defaults.has("log_bin_trust_function_creators") {
+        options.push(("loose_log_bin_trust_function_creators", "ON".to_owned()));
+    }
     options.extend(server_id.map(|id| ("server_id", id.to_string())));
     if dialect.has_ignore_db_dirs_variable()
         && let Some(data_dir) = defaults.data_dir()
@@ -91,6 +94,7 @@ pub(super) fn install(
     for (name, value) in options {
         let _ = writeln!(text, "{name} = {value}");
     }
+    text += &KeptVariables::read(&server.meta_dir).context("cannot read the persisted variables")?.lines();
     if mode == Mode::ReadOnly {
         text += READ_ONLY;
     }

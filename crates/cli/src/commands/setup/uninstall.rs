@@ -101,6 +101,10 @@ async fn hand_back(config: &Config, arguments: &UninstallArguments) -> Outcome {
         }
         Err(error) => return Err(Failure::new(error.to_string()).hint("repeat the command")),
     };
+    if server_id.is_some() && config.bootstrap.admin_passwd.is_some() {
+        let freed = client(config).free_administrator(&config.bootstrap.admin_user, wait).await;
+        freed.map_err(|error| Failure::new(error.to_string()).hint("repeat the command"))?;
+    }
     if server_id.is_some() && dialect.has_set_persist() && local_login::had_package_account() {
         let added = client(config).add_package_account(wait).await;
         added.map_err(|error| Failure::new(error.to_string()).hint("repeat the command"))?;
