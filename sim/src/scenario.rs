@@ -231,6 +231,16 @@ impl Scenario {
         self.world.nodes[node - 1].mysqld.applier_busy = busy;
     }
 
+    /// Ends an XA branch on a replica, and returns the GTID of that decision.
+    pub fn decide_xa_on(&mut self, node: usize, is_prepared_elsewhere: bool) -> xenon_gtid::Gtid {
+        self.world.decide_xa_on_replica(node - 1, is_prepared_elsewhere)
+    }
+
+    /// Returns whether the node's server has executed the transaction.
+    pub fn has_executed(&self, node: usize, gtid: &xenon_gtid::Gtid) -> bool {
+        self.world.nodes[node - 1].mysqld.executed.contains(gtid)
+    }
+
     /// A time from now, milliseconds since 1970.
     pub fn unix_ms_in(&self, time: Duration) -> u64 {
         self.world.unix_ms() + us(time) / MS

@@ -32,6 +32,13 @@ pub enum Request {
     Ping,
     /// Between agents: list the primary's scheduled events and external replication channels.
     Duties,
+    /// Between agents: repeat on the primary what a client has run on a replica (leader only).
+    DecideXa {
+        /// The GTID that the replica has assigned.
+        gtid: String,
+        /// The `XA COMMIT` or `XA ROLLBACK`, as the replica has logged it.
+        statement: String,
+    },
     /// Add nodes (leader only), or form a cluster if this node has none.
     ClusterAdd {
         /// Endpoints.
@@ -383,6 +390,7 @@ impl Request {
             Request::Status => "status",
             Request::Ping => "ping",
             Request::Duties => "duties",
+            Request::DecideXa { .. } => "forward XA decision",
             Request::ClusterAdd { idle: false, .. } => "cluster add",
             Request::ClusterAdd { idle: true, .. } => "cluster addidle",
             Request::FormAround { .. } => "cluster add",

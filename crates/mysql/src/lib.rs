@@ -66,6 +66,7 @@ mod thread_pool;
 mod time_zones;
 mod upgrade;
 mod wake;
+mod xa_decisions;
 
 pub use accounts::{AccountError, AccountRights, AccountRow};
 pub use administrators::{Administrator, AdministratorRole, reset_script};

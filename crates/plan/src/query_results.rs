@@ -89,6 +89,8 @@ pub struct Classification {
     /// The local setup transactions among `others`: account changes, and anything logged before the first transaction
     /// from another server.
     pub set_up: GtidSet,
+    /// The server's own `XA COMMIT` and `XA ROLLBACK` among `others`. MariaDB refuses them on a replica, and lists none.
+    pub xa_decisions: Vec<crate::xa::LoggedDecision>,
 }
 
 /// The state of the sessions and appliers that write.

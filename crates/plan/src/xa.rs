@@ -2,6 +2,8 @@
 
 use crate::{Code, Warning};
 use std::collections::BTreeSet;
+use std::fmt;
+use xenon_gtid::Gtid;
 
 /// Further XIDs are counted and not listed.
 const LISTED_MAX: usize = 5;
@@ -19,6 +21,50 @@ pub fn xid_literal(gtrid: &[u8], bqual: &[u8], format_id: i64) -> String {
         ([], 1) => part(gtrid),
         _ => format!("{},{},{format_id}", part(gtrid), part(bqual)),
     }
+}
+
+/// The place of a server's own `XA COMMIT` or `XA ROLLBACK` in its binary log.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LoggedDecision {
+    /// The transaction.
+    pub gtid: Gtid,
+    /// The name of the file.
+    pub file: String,
+    /// The offset of the transaction's first event.
+    pub offset: u64,
+}
+
+/// The end of a prepared branch. It displays as its statement.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Decision {
+    /// `COMMIT` or `ROLLBACK`.
+    verb: &'static str,
+    /// The branch, as [`xid_literal`] formats it.
+    pub xid: String,
+}
+
+impl Decision {
+    /// Reads a statement as MySQL logs it: `XA COMMIT X'61',X'',1`.
+    pub fn parse(statement: &str) -> Option<Decision> {
+        let (word, xid) = statement.strip_prefix("XA ")?.split_once(' ')?;
+        let verb = ["COMMIT", "ROLLBACK"].into_iter().find(|verb| *verb == word)?;
+        let [gtrid, bqual, format_id] = xid.split(',').collect::<Vec<_>>()[..] else { return None };
+        Some(Decision {
+            verb,
+            xid: xid_literal(&hex_literal(gtrid)?, &hex_literal(bqual)?, format_id.parse().ok()?),
+        })
+    }
+}
+
+impl fmt::Display for Decision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "XA {} {}", self.verb, self.xid)
+    }
+}
+
+fn hex_literal(literal: &str) -> Option<Vec<u8>> {
+    let digits = literal.strip_prefix("X'")?.strip_suffix('\'')?;
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
 }
 
 /// Lists the first XIDs for a message.
@@ -82,5 +128,24 @@ impl UnfinishedXa {
                 list_xids(&self.unfinished)
             ))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_logged_decision_is_repeated() {
+        for (logged, repeated) in [
+            ("XA COMMIT X'61',X'',1", Some("XA COMMIT 'a'")),
+            ("XA ROLLBACK X'27ff',X'62',7", Some("XA ROLLBACK X'27ff','b',7")),
+            ("XA COMMIT X'61',X'',1 ONE PHASE", None),
+            ("XA COMMIT X'61',X'',1; DO 1", None),
+            ("XA COMMIT X'6',X'',1", None),
+            ("XA START X'61',X'',1", None),
+        ] {
+            assert_eq!(Decision::parse(logged).map(|it| it.to_string()).as_deref(), repeated, "{logged}");
+        }
     }
 }

@@ -103,6 +103,11 @@ impl World {
                 let servers = answers.collect();
                 self.send_input(at, 3 * MS, Input::Sources { own, servers });
             }
+            Action::ForwardXaDecisions { leader, decisions } => {
+                if let Some(to) = node_of(leader.as_str()).filter(|to| self.reaches(at, *to)) {
+                    decisions.iter().for_each(|decision| self.repeat_xa_decision(at, to, decision.gtid));
+                }
+            }
             Action::ObservePrimaryTasks { .. } => {
                 self.send_input(at, 2 * MS, Input::PrimaryTasks(Box::default()));
             }

@@ -12,6 +12,7 @@ use xenon_node::{
     TruncateError,
 };
 use xenon_plan::rewind::{Tail, TransactionLabel};
+use xenon_plan::xa::LoggedDecision;
 use xenon_plan::{Classification, HostError, Search};
 
 /// An agent's progress in rewinding a dead server.
@@ -40,9 +41,18 @@ impl World {
         let log = server.binlog.get(from.max(server.purged_until)..).unwrap_or_default();
         let found: GtidSet = log.iter().map(|tx| tx.gtid).filter(|gtid| wanted.contains(gtid)).collect();
         let harmless = found.intersect(&server.harmless);
+        let decided =
+            self.history.xa_decisions.keys().filter(|gtid| gtid.uuid == server.uuid && found.contains(gtid));
+        let xa_decisions =
+            decided.map(|gtid| LoggedDecision { gtid: *gtid, file: String::new(), offset: 0 }).collect();
         let judged = match server.is_mariadb {
             true => mariadb::classify(server, wanted),
-            false => Classification { others: found.subtract(&harmless), harmless, set_up: GtidSet::new() },
+            false => Classification {
+                others: found.subtract(&harmless),
+                harmless,
+                set_up: GtidSet::new(),
+                xa_decisions,
+            },
         };
         let delay = self.rng.skewed(MS, if reading == ScanScope::Recent { 20 * MS } else { 300 * MS });
         self.send_input(at, delay, Input::Classified { reading, judged: Ok(judged) });

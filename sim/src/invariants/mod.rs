@@ -58,6 +58,8 @@ pub(crate) struct History {
     pub(crate) on_lost_volumes: GtidSet,
     /// The transactions that clients have written on replicas.
     pub(crate) written_on_replicas: GtidSet,
+    /// Those of them that end an XA branch, each with whether the branch is still prepared on the other servers.
+    pub(crate) xa_decisions: std::collections::BTreeMap<xenon_gtid::Gtid, bool>,
     archive: i9_archive::Archive,
     pub(crate) outcomes: i18_outcomes::Outcomes,
     harm: i11_no_harm::Harm,

@@ -80,6 +80,30 @@ impl World {
         }
     }
 
+    /// Ends an XA branch on a replica, which `super_read_only` does not refuse.
+    pub(crate) fn decide_xa_on_replica(&mut self, at: usize, is_prepared_elsewhere: bool) -> Gtid {
+        let gtid = self.nodes[at].mysqld.next_gtid();
+        self.history.xa_decisions.insert(gtid, is_prepared_elsewhere);
+        self.write_on_replica(at);
+        gtid
+    }
+
+    /// F2: commits the XA decision of the replica `from` on a writable server that still has the branch.
+    pub(crate) fn repeat_xa_decision(&mut self, from: usize, at: usize, gtid: Gtid) {
+        let logged = self.nodes[from].mysqld.binlog.iter().rfind(|tx| tx.gtid == gtid).copied();
+        let server = &self.nodes[at].mysqld;
+        let is_prepared =
+            self.history.xa_decisions.get(&gtid) == Some(&true) && !server.in_binlog.contains(&gtid);
+        let is_writable =
+            self.nodes[at].agent.is_some() && server.answers() && !server.read_only && !server.disk_full;
+        if let Some(tx) = logged
+            && is_prepared
+            && is_writable
+        {
+            self.append(at, Tx { term: server.term, ..tx }, Waiter::Marker);
+        }
+    }
+
     /// Commits empty transactions for other members' harmless GTIDs.
     pub(crate) fn write_empties(&mut self, at: usize, gtids: &GtidSet) {
         for SourceInterval { uuid, tag, first, last } in gtids.intervals() {

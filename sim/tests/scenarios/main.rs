@@ -24,6 +24,7 @@ mod self_forming;
 mod stop_hold;
 mod stopping;
 mod switching;
+mod xa_decisions;
 mod yielding;
 
 use std::time::Duration;

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use std::time::Instant;
 use xenon_api::JobState;
 use xenon_election::Rejoin;
-use xenon_testkit::Signal;
+use xenon_testkit::{Flavor, LocalCluster, Signal};
 use xenon_tests::{HEALS, OUTAGE_TIMEOUT, REBUILT, STATEMENT_TIMEOUT, Story, strike};
 
 /// What cron, monitoring and configuration management run on all hosts in the same minute.
@@ -45,6 +45,50 @@ async fn expect_merged_histories(story: &Story, wrote: &[usize]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// A client ends two branches on a replica, and then one whose XID the primary has used again.
+#[tokio::test(flavor = "multi_thread")]
+async fn xa_decisions_on_a_replica_reach_the_primary() -> Result<()> {
+    let options = xenon_tests::options_of(Flavor::MySql, 2)?;
+    let (story, leader) = Story::quiet_on(LocalCluster::create(options)?).await?;
+    let replica = 1 - leader;
+    let prepare = |xid: &str, id: u32| {
+        format!("XA START {xid}; INSERT INTO app.branches VALUES ({id}); XA END {xid}; XA PREPARE {xid}")
+    };
+    let prepared = async |node| -> Result<usize> {
+        let mut sql = story.cluster.admin(node).await?;
+        Ok(sql.rows::<mysql_async::Row>("XA RECOVER", STATEMENT_TIMEOUT).await?.len())
+    };
+    let wait_for_prepared = async |node, count| {
+        let matches = async || prepared(node).await.ok().filter(|found| *found == count);
+        story.cluster.wait_until(HEALS, &format!("{count} branches are prepared"), matches).await.map(drop)
+    };
+    story.run_on(leader, "CREATE TABLE app.branches (id INT PRIMARY KEY)").await?;
+    story.run_on(leader, &prepare("'kept'", 1)).await?;
+    story.run_on(leader, &prepare("X'27ff', 'b', 7", 2)).await?;
+    wait_for_prepared(replica, 2).await?;
+    story.run_on(replica, "XA COMMIT 'kept'; XA ROLLBACK X'27ff', 'b', 7").await?;
+    wait_for_prepared(leader, 0).await?;
+    story.run_on(leader, "INSERT INTO app.branches VALUES (10)").await?;
+    for node in [leader, replica] {
+        story.wait_for_count(node, "app.branches WHERE id IN (1, 10)", 2).await?;
+        story.wait_for_count(node, "app.branches", 2).await?;
+    }
+    story.cluster.wait_all_following(1, HEALS).await?;
+    ensure!(story.events(replica).await?.iter().all(|event| !event.text.contains("is to be rebuilt")));
+
+    story.run_on(leader, &prepare("'reused'", 3)).await?;
+    wait_for_prepared(replica, 1).await?;
+    story.cluster.kill_agent(replica)?;
+    story.run_on(replica, "XA COMMIT 'reused'").await?;
+    story.run_on(leader, &format!("XA COMMIT 'reused'; {}", prepare("'reused'", 4))).await?;
+    story.cluster.start_agent(replica)?;
+    story.event(replica, "is to be rebuilt", Instant::now(), REBUILT).await?;
+    ensure!(prepared(leader).await? == 1, "the decision has ended another branch");
+    story.run_on(leader, "XA ROLLBACK 'reused'").await?;
+    story.rebuilt(replica, REBUILT).await?;
+    story.cluster.end()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -83,6 +83,9 @@ impl Admin {
                 Request::ChangePassword { user, host, password } => {
                     accounts::change_password(&context, &accounts, user, host, &password).await
                 }
+                Request::DecideXa { gtid, statement } => {
+                    Box::pin(crate::io::xa_decisions::decide(&context, &gtid, &statement)).await
+                }
                 Request::SetGlobals { assignments } => globals::set(&context, assignments).await,
                 Request::CheckGlobals { assignments } => globals::check(&context, assignments).await,
                 Request::Stacks { tool, may_stop } => {

@@ -36,6 +36,7 @@ pub(crate) mod sessions;
 pub(crate) mod store;
 pub(crate) mod thread_pool;
 mod throttle;
+pub(crate) mod xa_decisions;
 
 pub(crate) use context::Context;
 
@@ -222,6 +223,9 @@ impl Io {
             }
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
+            }
+            Action::ForwardXaDecisions { leader, decisions } => {
+                tokio::spawn(xa_decisions::forward(context, leader, decisions));
             }
             Action::ObservePrimaryTasks { source, known } => {
                 tokio::spawn(duties::observe(context, source, known));

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use xenon_binlog::{LogKind, Transaction, TransactionKind, add_received};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
+use xenon_plan::xa::LoggedDecision;
 use xenon_plan::{Classification, LogPaths, Search};
 
 use super::encrypted::EventLister;
@@ -66,6 +67,12 @@ fn classify(
             }
             if wanted.contains(&gtid) {
                 classify_one(judged, transaction, &stands_for, own, is_before_replication);
+                let decides =
+                    matches!(transaction.kind, TransactionKind::XaCommit | TransactionKind::XaRollback);
+                if decides && own == Some(gtid.uuid) && !is_mariadb {
+                    let file = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+                    judged.xa_decisions.push(LoggedDecision { gtid, file, offset: transaction.start });
+                }
             }
         })
     };

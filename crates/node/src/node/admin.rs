@@ -28,11 +28,14 @@ impl Node {
                 "see xenoncli status",
             ));
         }
-        let changes_accounts = matches!(
+        let writes = matches!(
             request,
-            Request::CreateAccount(_) | Request::DropAccount { .. } | Request::ChangePassword { .. }
+            Request::CreateAccount(_)
+                | Request::DropAccount { .. }
+                | Request::ChangePassword { .. }
+                | Request::DecideXa { .. }
         );
-        if !changes_accounts {
+        if !writes {
             return None;
         }
         // L2: nothing may be written before the promotion is complete.

@@ -202,6 +202,7 @@ impl Node {
             | Request::CreateAccount(_)
             | Request::DropAccount { .. }
             | Request::ChangePassword { .. }
+            | Request::DecideXa { .. }
             | Request::SetGlobals { .. }
             | Request::CheckGlobals { .. }
             | Request::Stacks { .. }

@@ -311,6 +311,13 @@ pub enum Action {
         /// Each member, with host and port of its server.
         servers: Vec<(NodeId, String, u16)>,
     },
+    /// F2: ask the leader to repeat this replica's `XA COMMIT` and `XA ROLLBACK` statements. Nothing is reported back.
+    ForwardXaDecisions {
+        /// The leader.
+        leader: NodeId,
+        /// The statements.
+        decisions: Vec<xenon_plan::xa::LoggedDecision>,
+    },
     /// List the primary's scheduled events, external channels and binlog readers.
     ObservePrimaryTasks {
         /// Where the tasks come from.

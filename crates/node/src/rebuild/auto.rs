@@ -93,8 +93,9 @@ impl Rebuild {
         let auto = &mut self.auto;
         // Compare only the kind, because the details may change.
         let same = |before: &RebuildReason| std::mem::discriminant(before) == std::mem::discriminant(&need);
-        // W5.11: crash recovery may undo the errant transactions, however long it takes.
-        let may_vanish = matches!(need, RebuildReason::Invalid { .. }) && cx.server.is_recovery_pending();
+        // W5.11: crash recovery may undo the errant transactions, however long it takes. F2.16: the leader may repeat them.
+        let is_undecided = cx.server.is_recovery_pending() || cx.server.harmless.xa_decisions.is_forwarding();
+        let may_vanish = matches!(need, RebuildReason::Invalid { .. }) && is_undecided;
         let continued = auto.need.as_ref().filter(|(before, ..)| same(before) && !may_vanish);
         let since = continued.map_or(now, |(_, since, _)| *since);
         auto.need = Some((need.clone(), since, now));

@@ -6,6 +6,7 @@
 use super::Server;
 use super::local::Local;
 use super::repair::own_writes_since;
+use super::xa_decisions::XaDecisions;
 use crate::{Action, Out, ScanScope, ServerContext};
 use std::time::{Duration, Instant};
 use xenon_api::EventKind;
@@ -31,6 +32,7 @@ pub(crate) struct HarmlessTransactions {
     found: GtidSet,
     /// Transactions that do change rows.
     others: GtidSet,
+    pub(crate) xa_decisions: XaDecisions,
     /// The candidate that asked for a vote last.
     candidate: Option<Candidate>,
     pre_cluster: PreClusterState,
@@ -319,7 +321,8 @@ impl HarmlessTransactions {
             ScanScope::Full => self.full_scan_running = false,
         }
         match classification {
-            Ok(Classification { harmless: found, others, set_up }) => {
+            Ok(Classification { harmless: found, others, set_up, xa_decisions }) => {
+                self.xa_decisions.add(cx.now, xa_decisions);
                 self.found.union_with(&found);
                 self.others.union_with(&others);
                 self.pre_cluster.set_up.union_with(&set_up);
@@ -381,6 +384,7 @@ impl Server {
     /// Scans unexplained transactions that may be harmless. Runs at the end of every turn.
     pub(crate) fn check_harmless(&mut self, cx: &ServerContext, out: &mut Out) {
         self.harmless.accept_own_history(cx, &mut self.local, out);
+        self.harmless.xa_decisions.check(cx, out, self.local.server(), &self.harmless.others);
         self.track_binlog_reset(cx);
         if self.harmless.full_scan_running {
             return;

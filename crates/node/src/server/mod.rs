@@ -63,6 +63,7 @@ mod tmpdir;
 mod until;
 pub(crate) mod view;
 mod warnings;
+mod xa_decisions;
 
 pub(crate) use repair::Remedies;
 
