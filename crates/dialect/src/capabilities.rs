@@ -114,6 +114,8 @@ capabilities! {
     releases_locks_while_logging: mysql ALWAYS, mariadb NEVER;
     /// A replica records a GTID together with its change, even for a non-transactional table.
     records_gtid_with_change: mysql ALWAYS, mariadb NEVER;
+    /// An applier does not advance InnoDB's AUTO_INCREMENT counter for an updated row.
+    leaves_auto_increment_behind: mysql before(8, 0, 0), mariadb NEVER;
     /// The Aria engine is built in, and ARCHIVE and BLACKHOLE are not.
     has_aria: mysql NEVER, mariadb ALWAYS;
     /// `information_schema.SYSTEM_VARIABLES` says where each value comes from.

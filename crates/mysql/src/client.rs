@@ -13,7 +13,7 @@ use xenon_plan::observation::ServerState;
 
 use crate::abandoned::{Abandoned, kill_predecessors};
 use crate::admin_interface::AdminInterface;
-use crate::control::{KnownPasswords, PausedChannels, PausedScheduler};
+use crate::control::{KnownPasswords, PausedChannels, PausedScheduler, ReviewedCounters};
 use crate::idle_readers::HeldReaders;
 use crate::link::{Link, Login, Purpose, Rows, Transport, until};
 use crate::mariadb::{ExemptSessions, MariaDbCache};
@@ -74,6 +74,7 @@ struct Inner {
     paused_channels: PausedChannels,
     paused_scheduler: PausedScheduler,
     exempt_sessions: ExemptSessions,
+    reviewed_counters: ReviewedCounters,
     mariadb_cache: Arc<MariaDbCache>,
     idle_readers: HeldReaders,
     observers: Pool,
@@ -166,6 +167,7 @@ impl MysqlClient {
                 paused_channels: PausedChannels::default(),
                 paused_scheduler: PausedScheduler::default(),
                 exempt_sessions: ExemptSessions::default(),
+                reviewed_counters: ReviewedCounters::default(),
                 mariadb_cache: Arc::default(),
                 idle_readers: HeldReaders::default(),
                 observers: Pool::new(OBSERVERS, 1),
@@ -178,6 +180,10 @@ impl MysqlClient {
 
     pub(crate) fn exempt_sessions(&self) -> &ExemptSessions {
         &self.inner.exempt_sessions
+    }
+
+    pub(crate) fn reviewed_counters(&self) -> &ReviewedCounters {
+        &self.inner.reviewed_counters
     }
 
     pub(crate) fn paused_channels(&self) -> &PausedChannels {

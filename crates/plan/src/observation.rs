@@ -110,6 +110,11 @@ impl ServerState {
             .all(|last| reached.iter().any(|it| it.domain == last.domain && it.number >= last.number))
     }
 
+    /// Returns whether the applier can leave an AUTO_INCREMENT counter at or below its table's highest value.
+    pub fn leaves_auto_increment_behind(&self) -> bool {
+        xenon_dialect::Dialect::parse(&self.version).is_some_and(|it| it.leaves_auto_increment_behind())
+    }
+
     /// MariaDB: removes permanently rejected transactions from the retrieved set. Clears the applier's error if nothing
     /// else is left to apply.
     pub fn drop_rejected_transactions(&mut self) {

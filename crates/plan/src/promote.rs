@@ -102,7 +102,8 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
     let marks_later = !marked
         && match seen.opening {
             Opening::AfterMarker => false,
-            Opening::MayPrecedeMarker => is_caught_up,
+            // Raising the counters needs the agent's own writes, as the marker does.
+            Opening::MayPrecedeMarker => is_caught_up && !server.leaves_auto_increment_behind(),
             Opening::PrecededMarker => server.is_writable(),
         };
     if !marked && !marks_later && !is_caught_up && !before_the_marker(term, server, seen, plan) {
@@ -153,6 +154,13 @@ pub(crate) fn plan(term: u64, markers: &Uuid, wait: Wait, handover: Handover, se
         plan.push(Step::SetVariables { role: Variables::Primary }, "this server is the primary");
     }
     if !server.is_writable() || is_closed {
+        let may_have_applied = !marked || server.replication.is_some();
+        if may_have_applied && server.leaves_auto_increment_behind() {
+            plan.push(
+                Step::RaiseAutoIncrements,
+                "this server's applier does not advance them for updated rows",
+            );
+        }
         let why = if marks_later {
             "this server takes over from the old primary"
         } else {

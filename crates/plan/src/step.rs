@@ -110,6 +110,8 @@ pub enum Step {
     RepairData,
     /// C6: stop both threads and set the replication delay to zero. The relay logs are kept.
     EndDelay,
+    /// MySQL 5.7: raise the AUTO_INCREMENT counters that the applier has left behind, without binary logging.
+    RaiseAutoIncrements,
     /// `read_only=0`.
     Open,
     /// Set the role's variables; failures are shown and stop nothing.
@@ -165,6 +167,7 @@ impl Step {
             Step::ForgetOwn { .. } => "forget-own",
             Step::RepairData => "repair-data",
             Step::EndDelay => "end-delay",
+            Step::RaiseAutoIncrements => "raise-auto-increments",
             Step::Open => "open",
             Step::SetVariables { .. } => "set-variables",
         }
@@ -219,6 +222,7 @@ impl fmt::Display for Step {
             Step::ForgetOwn { gtids } => write!(f, "forget {}", named(gtids)),
             Step::RepairData => write!(f, "resolve conflicts in favour of the logged transactions"),
             Step::EndDelay => write!(f, "end the replication delay, keeping the relay logs"),
+            Step::RaiseAutoIncrements => write!(f, "raise the AUTO_INCREMENT counters"),
             Step::Open => write!(f, "open for writes (read_only=0)"),
             Step::SetVariables { role: Variables::Primary } => write!(f, "set the primary's variables"),
             Step::SetVariables { role: Variables::Replica } => write!(f, "set the replica's variables"),

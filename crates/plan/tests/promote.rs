@@ -54,6 +54,21 @@ fn t1_a_target_that_may_write_on_has_its_marker_after_the_first_clients() {
 }
 
 #[test]
+fn l2_mysql_57_raises_its_counters_before_it_opens() {
+    let mut handed_over = primary();
+    if let DesiredRole::Primary { handed_over, .. } = &mut handed_over {
+        *handed_over = true;
+    }
+    let served = Seen { opening: Opening::MayPrecedeMarker, ..replica_of("old") };
+    for (role, mut seen) in [(primary(), elected()), (handed_over, served)] {
+        server_of(&mut seen).version = "5.7.20-log".into();
+        let names = names(&role, &seen);
+        assert!(names.contains(&"allow-own-writes"), "{names:?}");
+        assert!(names.ends_with(&["raise-auto-increments", "open", "address-up"]), "{names:?}");
+    }
+}
+
+#[test]
 fn t1_the_old_source_is_forgotten_after_the_first_clients() {
     let mut seen = open_primary();
     server_of(&mut seen).replication = Some(replication("old"));

@@ -49,7 +49,7 @@ impl World {
             let error = connection_error(server);
             let answer = match question {
                 // The node repeats these queries.
-                Query::ServerPaths | Query::Logs => return,
+                Query::ServerPaths | Query::Logs | Query::AutoIncrements => return,
                 Query::Committing => Input::Committing { began, found: Committing::default() },
                 Query::SpaceWaiters => Input::Woken(Err(error)),
                 Query::PersistStartup => Input::StartupPersisted(Err(error)),
@@ -108,6 +108,7 @@ impl World {
             Query::ApplierTables => Input::ApplierTables(Vec::new()),
             // The simulated applier has no parallel workers, so there is nothing to report.
             Query::Clone(_) => return,
+            Query::AutoIncrements => return,
             Query::Locks => Input::Locks(Ok(Vec::new())),
             Query::EndedCleanly(_) => Input::EndedCleanly(server.ended_cleanly),
             Query::LastShutdown { start, .. } => {

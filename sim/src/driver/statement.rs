@@ -53,6 +53,7 @@ impl World {
                 let set = self.server_state(at).received();
                 return self.statement(at, &Step::WaitApplied { set }, late);
             }
+            Step::RaiseAutoIncrements => {}
             Step::EndDelay => {
                 server.applier = false;
                 if let Some(channel) = &mut server.channel {

@@ -45,6 +45,43 @@ async fn lead_from(story: &Story, target: usize, connection_type: &str) -> Resul
     story.wait_for_writes().await
 }
 
+/// Statements that use up an id, and that are logged as updates.
+const DRAWS: [(&str, &str); 3] = [
+    ("replaced", "REPLACE INTO app.replaced (stub) VALUES ('a')"),
+    ("updated", "UPDATE app.updated SET id = id + 10"),
+    ("upserted", "INSERT INTO app.upserted (stub) VALUES ('a') ON DUPLICATE KEY UPDATE id = id + 10"),
+];
+
+async fn create_tickets(story: &Story, primary: usize) -> Result<()> {
+    for (table, _) in DRAWS {
+        let sql = format!(
+            "CREATE TABLE app.{table} (id BIGINT AUTO_INCREMENT PRIMARY KEY, stub CHAR(1) NOT NULL UNIQUE); \
+             INSERT INTO app.{table} (stub) VALUES ('a')"
+        );
+        story.run_on(primary, &sql).await?;
+    }
+    Ok(())
+}
+
+async fn draw_ids(story: &Story, primary: usize) -> Result<()> {
+    for (_, draw) in DRAWS {
+        story.run_on(primary, &[draw; 5].join("; ")).await?;
+    }
+    Ok(())
+}
+
+async fn require_new_ids(story: &Story, primary: usize) -> Result<()> {
+    let mut sql = story.cluster.admin(primary).await?;
+    for (table, _) in DRAWS {
+        let highest: u64 = sql.row(&format!("SELECT MAX(id) FROM app.{table}"), HEALS).await?;
+        sql.run(&format!("INSERT INTO app.{table} (stub) VALUES ('b')"), HEALS).await?;
+        let next: u64 = sql.row("SELECT LAST_INSERT_ID()", HEALS).await?;
+        ensure!(next > highest, "app.{table} has handed out {next} after {highest}");
+        sql.run(&format!("DELETE FROM app.{table} WHERE stub = 'b'"), HEALS).await?;
+    }
+    Ok(())
+}
+
 async fn connect_with_tls(cluster: &LocalCluster, address: &str) -> Result<Conn> {
     let (host, port) = address.rsplit_once(':').context("host and port")?;
     let app = cluster.accounts().app;
@@ -84,7 +121,11 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
     lead_from(&story, plain, "TCP/IP").await?;
     let mut session = connect_with_tls(cluster, &cluster.node(2)?.clients()).await?;
     timeout(HEALS, session.query_drop("SET @kept = 7")).await??;
+    create_tickets(&story, plain).await?;
+    draw_ids(&story, plain).await?;
     lead_from(&story, encrypted, "SSL/TLS").await?;
+    require_new_ids(&story, encrypted).await?;
+    draw_ids(&story, encrypted).await?;
     let state = timeout(HEALS, session.query_first("SELECT @kept, @@server_id")).await??;
     ensure!(state == Some((7, cluster.node(encrypted)?.server_id)), "{state:?}");
     timeout(HEALS, session.disconnect()).await??;
@@ -106,6 +147,7 @@ async fn serves_with_tls_11_and_without_tls() -> Result<()> {
     let fault = strike(cluster.mysqld(encrypted)?, Signal::KILL)?;
     story.taken_over(fault, HEALS).await?;
     drop(holders);
+    require_new_ids(&story, cluster.wait_for_leader(HEALS).await?.value).await?;
     // The old primary is rebuilt if it crashed with a transaction that nobody else has.
     cluster.wait_all_following(2, REBUILT).await?;
     story.end(2, Vec::new()).await.map(drop)

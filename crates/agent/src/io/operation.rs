@@ -267,6 +267,12 @@ async fn run_step(
             let written = control.write_empties(gtids, STATEMENT_TIMEOUT).await?;
             return Ok(StepOutcome::Done(Some(format!("{written} written"))));
         }
+        Step::RaiseAutoIncrements => {
+            let refused = control.raise_auto_increments(STATEMENT_TIMEOUT).await?;
+            if !refused.is_empty() {
+                return Ok(StepOutcome::SomeFailed(refused));
+            }
+        }
         Step::Open => control.open_for_writes(STATEMENT_TIMEOUT).await?,
         Step::SetVariables { role } => {
             let variables = match role {

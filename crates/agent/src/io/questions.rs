@@ -17,6 +17,8 @@ use xenon_plan::ServerPaths;
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for persisting the variables that make the server start read-only.
 const PERSIST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit for each statement that reviews AUTO_INCREMENT counters. One of them lists all tables.
+const REVIEW_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the server may take for one round of purging.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -53,6 +55,12 @@ pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>
             Input::ApplierTables(mysql_client.applier_tables(ASK_TIMEOUT).await.unwrap_or_default())
         }
         Query::Clone(check) => Input::CloneChecked(mysql_client.check_clone(check, ASK_TIMEOUT).await),
+        Query::AutoIncrements => {
+            if let Err(error) = mysql_client.review_auto_increments(REVIEW_TIMEOUT).await {
+                tracing::debug!(%error, "the AUTO_INCREMENT counters are not reviewed; a promotion reads them");
+            }
+            return;
+        }
         Query::Locks => Input::Locks(mysql_client.lock_waits(ASK_TIMEOUT).await),
         Query::EndedCleanly(paths) => {
             let read = tokio::task::spawn_blocking(move || xenon_mysqld::ended_cleanly(&paths)).await;

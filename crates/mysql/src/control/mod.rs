@@ -1,6 +1,7 @@
 //! Changes to the server: one control connection at a time, every call with a deadline.
 
 mod account;
+mod auto_increment;
 mod channels;
 mod empty_transactions;
 mod handover;
@@ -33,6 +34,7 @@ pub(crate) use xa_recovery::XaRecovery;
 
 pub use account::PasswordChange;
 pub(crate) use account::{KnownPasswords, ReplicationAccounts, StoredPassword, require_certificate};
+pub(crate) use auto_increment::ReviewedCounters;
 pub(crate) use channels::PausedChannels;
 pub use handover::StillWriting;
 pub use marker::MarkerWritten;

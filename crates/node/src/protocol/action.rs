@@ -438,6 +438,8 @@ pub enum Query {
     ApplierTables,
     /// W4: count XA transactions, and abort a CLONE that has deadlocked with one.
     Clone(xenon_plan::CloneCheck),
+    /// L2: note the AUTO_INCREMENT counters that a promotion need not read. There is no answer.
+    AutoIncrements,
     /// List the lock waits.
     Locks,
     /// S3: did its last run end by a shutdown?

@@ -18,9 +18,10 @@
 //! | Saved state | `history` of mysqld's runs, its `position`, the paths of its `logs`, the owner of an `until` condition |
 //! | Divergent data | `harmless`, `binlog_reset`, `rejection`, `repair` |
 //! | Serving other members | `tail` sends transactions to a candidate; `donor` and `clone_deadlock` protect copies |
-//! | Periodic remedies | `connections`, `idle_readers`, `locks`, `marker_wait`, `non_members`, `space_waiters`, `startup` |
+//! | Periodic remedies | `auto_increment`, `connections`, `idle_readers`, `locks`, `marker_wait`, `non_members`, `space_waiters`, `startup` |
 //! | Warnings | `warnings` collects them; `found_writable`, `stall` and `tmpdir` only warn |
 
+mod auto_increment;
 mod backlog;
 mod binlog_reset;
 mod clone_deadlock;
@@ -109,6 +110,7 @@ pub(crate) struct Server {
     idle_readers: Option<xenon_plan::IdleReaders>,
     connections: ConnectionWatch,
     locks: LockWatch,
+    counter_review: auto_increment::CounterReview,
     pub(crate) logins: logins::LoginWatch,
     pub(crate) clone_watch: clone_deadlock::CloneWatch,
     pub(crate) backlog: backlog::BacklogWatch,
@@ -149,6 +151,7 @@ impl Server {
             idle_readers: None,
             connections: ConnectionWatch::default(),
             locks: LockWatch::default(),
+            counter_review: auto_increment::CounterReview::default(),
             logins: logins::LoginWatch::default(),
             clone_watch: clone_deadlock::CloneWatch::default(),
             backlog: backlog::BacklogWatch::default(),
@@ -174,6 +177,7 @@ impl Server {
         self.logins.check(cx, &self.local, out, self.replication_watch.is_silent());
         self.clone_watch.check(cx.now, &self.local, out);
         self.locks.check(cx, &self.local, out);
+        self.counter_review.check(cx.now, &self.local, out);
         self.startup.check(cx.now, &self.local, &self.fault_watch.faults.disk, out);
     }
 

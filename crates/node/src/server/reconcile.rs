@@ -173,7 +173,9 @@ impl Server {
 
 /// Removes the step that opens the server, and those after it. Returns whether the plan had that step.
 fn stop_before_opening(steps: &mut Vec<Planned>) -> bool {
-    let Some(open) = steps.iter().position(|planned| planned.step == Step::Open) else { return false };
+    // The counters are raised in every plan that opens, so a plan without the opening would repeat that without end.
+    let opens = |planned: &Planned| matches!(planned.step, Step::RaiseAutoIncrements | Step::Open);
+    let Some(open) = steps.iter().position(opens) else { return false };
     steps.truncate(open);
     // Only the marker needs `AllowOwnWrites`, which also lets clients with SUPER write. Their commits could block a copy (W4.20).
     if !steps.iter().any(|planned| matches!(planned.step, Step::WriteMarker { .. })) {
