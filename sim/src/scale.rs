@@ -86,6 +86,7 @@ fn one(seed: u64, nodes: usize, clients: usize) -> (Scale, World) {
         idle: false,
         mariadb: false,
         containers: false,
+        myisam: false,
         listed: false,
         disaster: false,
         length_ms: END_MS,

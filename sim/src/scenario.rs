@@ -226,6 +226,16 @@ impl Scenario {
         self.world.send_input(node - 1, MS, input);
     }
 
+    /// Lets the table that is not crash-safe lose rows, which the node's last crash may have spared.
+    pub fn damage_table(&mut self, node: usize) {
+        self.world.damage_table(node - 1);
+    }
+
+    /// Returns whether the node's table that is not crash-safe has every row.
+    pub fn has_intact_table(&self, node: usize) -> bool {
+        self.world.nodes[node - 1].mysqld.table_loss == 0
+    }
+
     /// Keeps a node's applier inside one long statement, or lets it finish.
     pub fn set_applier_busy(&mut self, node: usize, busy: bool) {
         self.world.nodes[node - 1].mysqld.applier_busy = busy;

@@ -19,6 +19,7 @@ const PHASES = new Map([
   ['await-replicas', 'enough replicas are connected to acknowledge commits'],
   ['semi-sync-source-on', 'commits wait for acknowledgements'],
   ['allow-own-writes', 'the agent itself may write, clients may not yet'],
+  ['repair-tables', 'tables that are not crash-safe were checked and repaired'],
   ['raise-auto-increments', 'MySQL 5.7: counters that the applier left behind are raised'],
   ['ensure-account', 'the replication account was created or corrected'],
   ['write-marker', 'the marker of the term was committed'],

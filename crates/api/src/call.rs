@@ -309,6 +309,9 @@ pub enum Request {
         id: u64,
         /// The database and name of each table.
         tables: Vec<(String, String)>,
+        /// The tables have no snapshots, so each is read under a lock.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        locked: bool,
     },
     /// To a member that was declared lost: count the commits that the cluster lacks.
     LostCommits {

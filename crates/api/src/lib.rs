@@ -93,7 +93,7 @@ pub use status::{
     PromotionProgress, PurgeHold, PurgeStatus, ReplicationStatus, ServiceAddressStatus, TimingStatus,
 };
 pub use store::{DrillResult, LastBackup, RestorableWindow, StoreStatus};
-pub use stream::{BinlogTailHead, ChecksumsHead, StreamRequest, TableChecksum, Wanted};
+pub use stream::{BinlogTailHead, ChecksumsHead, LockedHead, StreamRequest, TableChecksum, Wanted};
 pub use survivors::Survivors;
 pub use upgrade::{SystemTables, UpgradeFacts};
 pub use xenon_election::CommitStamp;
@@ -174,4 +174,11 @@ pub struct Envelope {
     /// The sender's part in the read leases. Older agents omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<xenon_election::LeaseNote>,
+    /// S5: the sender's server may have lost rows, so no client port may read there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_lack_rows: bool,
+    /// S5, with a heartbeat: identifies the last time that a leader's unverified tables became the cluster's; 0 if never.
+    /// Older agents omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tables_accepted: Option<u64>,
 }

@@ -82,6 +82,9 @@ pub enum Response {
     Tables {
         /// The tables, in no particular order.
         tables: Vec<TableEntry>,
+        /// The agent can compare tables under locks. An older one would read them as if they had snapshots.
+        #[serde(default)]
+        compares_locked: bool,
     },
     /// To [`Request::CompareTables`].
     Comparison {

@@ -47,6 +47,26 @@ pub enum Wanted {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_requested: bool,
     },
+    /// S5: the checksum of a table that has no snapshots: lines of JSON, first a [`LockedHead`], then a [`TableChecksum`].
+    /// Empty lines show that the leader is still reading.
+    LockedChecksum {
+        /// The table's schema and name.
+        table: (String, String),
+        /// The leader keeps writers out for at least this long, unless the requesting node hangs up.
+        hold_ms: u64,
+        /// An operator has asked, so no table is too large.
+        is_requested: bool,
+    },
+}
+
+/// The first line of [`Wanted::LockedChecksum`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LockedHead {
+    /// The table is locked, and this GTID set includes all of its changes.
+    Locked(GtidSet),
+    /// Reading the table would stop its writers for too long. Nothing follows.
+    TooLarge,
 }
 
 /// The first line of a [`Wanted::BinlogTail`]: the content that follows.
@@ -87,6 +107,7 @@ impl fmt::Display for Wanted {
         match self {
             Wanted::BinlogTail { .. } => write!(f, "the end of this node's binary log that it lacks"),
             Wanted::Copy { method, .. } => write!(f, "a copy of this node's data by {}", method.word()),
+            Wanted::LockedChecksum { .. } => write!(f, "the checksum of a table of this node"),
             Wanted::Checksums { tables, .. } => {
                 write!(f, "checksums of {} table(s) of this node", tables.len())
             }

@@ -21,7 +21,8 @@ const LOCKED_ON_MARIADB: &str = "SELECT DISTINCT CONCAT(m.TABLE_SCHEMA, '.', m.T
      AND IFNULL(p.STATE, '') NOT LIKE 'Waiting for prior%' ORDER BY 1 LIMIT 5";
 
 /// MySQL 8 caches row estimates for a day by default. MariaDB skips comments of this version.
-const FRESH_ESTIMATES: &str = "SET @xenon = NULL /*!80003 , SESSION information_schema_stats_expiry = 0 */";
+pub(crate) const FRESH_ESTIMATES: &str =
+    "SET @xenon = NULL /*!80003 , SESSION information_schema_stats_expiry = 0 */";
 
 impl MysqlClient {
     /// Lists up to five tables that the applier is working on. Workers that only wait for their turn to commit are ignored.

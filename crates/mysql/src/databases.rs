@@ -82,7 +82,7 @@ impl MysqlClient {
         Ok(Databases { names, more: rows.len() > most })
     }
 
-    async fn open_for_listing(&self, until: Instant) -> Result<Link, SqlError> {
+    pub(crate) async fn open_for_listing(&self, until: Instant) -> Result<Link, SqlError> {
         let mut link = self.open(Purpose::Reading, until).await?;
         if link.dialect().is_mariadb() {
             // The first access to a MEMORY table after a restart is logged as a deletion. A primary must log it, but on

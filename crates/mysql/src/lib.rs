@@ -64,6 +64,7 @@ mod space_waiters;
 mod standalone;
 mod thread_pool;
 mod time_zones;
+mod unsafe_tables;
 mod upgrade;
 mod wake;
 mod xa_decisions;

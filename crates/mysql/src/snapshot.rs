@@ -1,5 +1,7 @@
 //! Reads a server's tables at a known GTID position, so that two servers can be compared.
 
+mod locked;
+
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -33,12 +35,32 @@ const SETTINGS_MARIADB: &str = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATAB
 const OPEN_MARIADB: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY; \
      SHOW STATUS LIKE 'Binlog\\_snapshot\\_%'; SELECT @@GLOBAL.gtid_binlog_pos; SHOW MASTER STATUS";
 
-/// A transaction that sees the tables as they were at [`Snapshot::position`]. It holds no locks between two calls, and
-/// ends when it is dropped.
+/// A session that sees tables as they were at [`Snapshot::position`], until it is dropped.
 pub struct Snapshot {
     link: Link,
     position: GtidSet,
     exact: bool,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// A transaction. It holds no locks between two calls.
+    Transaction,
+    /// A read lock on one table.
+    Lock,
+    /// The table that was to be locked does not exist.
+    MissingTable,
+}
+
+impl Kind {
+    /// Returns the statements before and after a read. They release a transaction's metadata lock, which would block DDL.
+    fn around_read(self) -> (&'static str, &'static str) {
+        match self {
+            Kind::Transaction => ("SAVEPOINT xenon", "ROLLBACK TO SAVEPOINT xenon"),
+            Kind::Lock | Kind::MissingTable => ("DO 0", "DO 0"),
+        }
+    }
 }
 
 impl MysqlClient {
@@ -55,7 +77,7 @@ impl MysqlClient {
             if let Some((position, exact)) = begin(&mut link, until).await?
                 && (exact || Instant::now() >= accepts_inexact)
             {
-                return Ok(Snapshot { link, position, exact });
+                return Ok(Snapshot { link, position, exact, kind: Kind::Transaction });
             }
             pause(until, deadline, "between two commits").await?;
         }
@@ -72,7 +94,7 @@ impl MysqlClient {
             if let Some((found, true)) = begin(&mut link, until).await?
                 && found == *position
             {
-                return Ok(Snapshot { link, position: found, exact: true });
+                return Ok(Snapshot { link, position: found, exact: true, kind: Kind::Transaction });
             }
             pause(until, deadline, "at the primary's position").await?;
         }
@@ -81,7 +103,10 @@ impl MysqlClient {
     async fn open_for_snapshot(&self, until: Instant) -> Result<Link, SqlError> {
         let mut link = self.open(Purpose::Reading, until).await?;
         if link.dialect().is_mysql57() {
-            return Err(SqlError::unsupported(OPENING, "tables of MySQL 5.7 servers are not compared"));
+            return Err(SqlError::unsupported(
+                OPENING,
+                "InnoDB tables of MySQL 5.7 servers are not compared",
+            ));
         }
         let settings = if link.dialect().is_mariadb() { SETTINGS_MARIADB } else { SETTINGS };
         link.run(OPENING, settings, until).await?;
@@ -160,6 +185,9 @@ impl Snapshot {
         table: &Table,
         deadline: Duration,
     ) -> Result<Option<String>, SqlError> {
+        if self.kind == Kind::MissingTable {
+            return Ok(None);
+        }
         let until = until(deadline);
         let values = self.stored_values(table, IS_STRING, until).await?;
         if values.len() < 2 {
@@ -201,15 +229,16 @@ impl Snapshot {
         until: Instant,
     ) -> Result<Option<String>, SqlError> {
         let sums: Vec<_> = values.iter().map(|value| format!("IFNULL(CRC32({value}), '-')")).collect();
+        let (begin, release) = self.kind.around_read();
         let sql = format!(
-            "SAVEPOINT xenon; SELECT IFNULL(SUM(CRC32(CONCAT_WS(',', {}))), 0) FROM {}.{}",
+            "{begin}; SELECT IFNULL(SUM(CRC32(CONCAT_WS(',', {}))), 0) FROM {}.{}",
             sums.join(", "),
             identifier(&table.0),
             identifier(&table.1)
         );
         let sets = self.link.query(SUMMING, sql, until).await;
         // A statement that has failed holds the table's metadata lock too.
-        let released = self.link.run(SUMMING, "ROLLBACK TO SAVEPOINT xenon", until).await;
+        let released = self.link.run(SUMMING, release, until).await;
         let rows = sets?.concat();
         released?;
         Ok(rows.first().and_then(|row| text(row, 0)))
@@ -231,6 +260,9 @@ impl Snapshot {
     /// # Errors
     /// The table was altered after the snapshot. After a timeout, [`MysqlClient::kill_abandoned`] ends the statement.
     pub async fn checksum(&mut self, table: &Table, deadline: Duration) -> Result<Option<u64>, SqlError> {
+        if self.kind == Kind::MissingTable {
+            return Ok(None);
+        }
         let until = until(deadline);
         // For such a table, `CHECKSUM TABLE` returns another number each time (seen on MySQL 9.7).
         if !self.has_multi_valued_index(table, until).await? {
@@ -244,9 +276,9 @@ impl Snapshot {
     }
 
     async fn checksum_table(&mut self, table: &Table, until: Instant) -> Result<Option<u64>, SqlError> {
-        // Rolling back to the savepoint releases the metadata lock, which would block DDL.
+        let (begin, release) = self.kind.around_read();
         let sql = format!(
-            "SAVEPOINT xenon; CHECKSUM TABLE {}.{} EXTENDED; SHOW WARNINGS; ROLLBACK TO SAVEPOINT xenon",
+            "{begin}; CHECKSUM TABLE {}.{} EXTENDED; SHOW WARNINGS; {release}",
             identifier(&table.0),
             identifier(&table.1)
         );

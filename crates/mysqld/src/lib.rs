@@ -15,6 +15,7 @@ mod options;
 mod process;
 mod quarantine;
 mod rewind;
+mod table_files;
 
 pub use changed_tables::{Table, tables_changed_by};
 pub use installation::{has_old_system_tables, replaced_files, upgrade_system_tables};
@@ -62,3 +63,4 @@ pub use quarantine::{
 };
 pub use rewind::identity::{rename_server, save_server_id};
 pub use rewind::{REWIND_STEPS, Rewind, RewindError, start_options};
+pub use table_files::sync_table_files;

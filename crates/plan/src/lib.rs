@@ -19,6 +19,7 @@ pub mod commit_search;
 mod commits;
 mod connections;
 mod crash_loss;
+mod crash_safety;
 mod depose;
 pub mod disk;
 mod duplicate_uuid;
@@ -80,6 +81,7 @@ pub use commits::{
 };
 pub use connections::{ConnectionLimit, Connections, is_too_many_connections};
 pub use crash_loss::{lost_rows, may_reuse_gtids, reused_gtids_reason};
+pub use crash_safety::is_crash_unsafe;
 pub use depose::looks_like_primary;
 pub use duplicate_uuid::DuplicateUuid;
 pub use faults::{DataDirState, Faults, LockedOut};

@@ -110,6 +110,11 @@ pub enum Step {
     RepairData,
     /// C6: stop both threads and set the replication delay to zero. The relay logs are kept.
     EndDelay,
+    /// S5: check tables that are not crash-safe, and repair the damaged ones without binary logging.
+    RepairTables {
+        /// The database and name of each.
+        tables: Vec<(String, String)>,
+    },
     /// MySQL 5.7: raise the AUTO_INCREMENT counters that the applier has left behind, without binary logging.
     RaiseAutoIncrements,
     /// `read_only=0`.
@@ -167,6 +172,7 @@ impl Step {
             Step::ForgetOwn { .. } => "forget-own",
             Step::RepairData => "repair-data",
             Step::EndDelay => "end-delay",
+            Step::RepairTables { .. } => "repair-tables",
             Step::RaiseAutoIncrements => "raise-auto-increments",
             Step::Open => "open",
             Step::SetVariables { .. } => "set-variables",
@@ -222,6 +228,7 @@ impl fmt::Display for Step {
             Step::ForgetOwn { gtids } => write!(f, "forget {}", named(gtids)),
             Step::RepairData => write!(f, "resolve conflicts in favour of the logged transactions"),
             Step::EndDelay => write!(f, "end the replication delay, keeping the relay logs"),
+            Step::RepairTables { tables } => write!(f, "check and repair {} table(s)", tables.len()),
             Step::RaiseAutoIncrements => write!(f, "raise the AUTO_INCREMENT counters"),
             Step::Open => write!(f, "open for writes (read_only=0)"),
             Step::SetVariables { role: Variables::Primary } => write!(f, "set the primary's variables"),

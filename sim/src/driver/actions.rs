@@ -58,6 +58,7 @@ impl World {
             Action::CheckLastShutdown(_) => self.ask_end(at),
             Action::ChangeServerUuid { server_uuid, .. } => self.rename_server(at, server_uuid),
             Action::Loss(action) => self.look_for_losses(at, *action),
+            Action::VerifyTables { round, order } => self.verify_table(at, round, &order.leader),
             Action::CompareTables { .. } => {
                 // Simulated servers have no tables that could differ.
                 self.send_input(at, 5 * MS, Input::Compared(Ok(Default::default())));

@@ -159,6 +159,7 @@ impl World {
             agent.node.handle(now, unix_ms, input);
         }
         self.check_throttle(at);
+        self.check_lost_rows(at);
         self.archive_commits(at);
         self.answer_commits(at);
         self.record_state(at);

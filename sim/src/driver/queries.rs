@@ -55,6 +55,7 @@ impl World {
                 Query::PersistStartup => Input::StartupPersisted(Err(error)),
                 Query::SemiSyncReplicas => Input::SemiSyncReplicas { began, result: Err(error) },
                 Query::Connections => Input::Connections(Err(error)),
+                Query::UnsafeTables { round } => Input::UnsafeTables { round, result: Err(error) },
                 Query::ApplierTables => Input::ApplierTables(Vec::new()),
                 Query::Clone(_) => Input::CloneChecked(Err(error)),
                 Query::Locks => Input::Locks(Err(error)),
@@ -108,6 +109,11 @@ impl World {
             Query::ApplierTables => Input::ApplierTables(Vec::new()),
             // The simulated applier has no parallel workers, so there is nothing to report.
             Query::Clone(_) => return,
+            Query::UnsafeTables { round } => {
+                let table = self.schedule.myisam.then(|| ("app".to_owned(), "myisam".to_owned()));
+                let result = Ok(table.into_iter().collect());
+                return self.send_input(at, 2 * MS, Input::UnsafeTables { round, result });
+            }
             Query::AutoIncrements => return,
             Query::Locks => Input::Locks(Ok(Vec::new())),
             Query::EndedCleanly(_) => Input::EndedCleanly(server.ended_cleanly),

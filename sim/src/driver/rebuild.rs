@@ -128,6 +128,7 @@ impl World {
             let keeps = self.setup.mutant == Some(Mutant::CopyKeepsItsUuid);
             let uuid = if keeps { self.nodes[donor].mysqld.uuid } else { self.uuid_of_copy(at) };
             let dir = self.next_uuid();
+            self.check_copied_table(donor);
             self.nodes[at].rebuild_files.copy = Some(self.nodes[donor].mysqld.copy(uuid, dir));
             Ok(())
         } else {

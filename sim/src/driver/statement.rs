@@ -53,6 +53,7 @@ impl World {
                 let set = self.server_state(at).received();
                 return self.statement(at, &Step::WaitApplied { set }, late);
             }
+            Step::RepairTables { .. } => self.on_table_accepted(at),
             Step::RaiseAutoIncrements => {}
             Step::EndDelay => {
                 server.applier = false;

@@ -6,6 +6,7 @@ use crate::mysqld::Process;
 use crate::schedule::{Fault, Traffic};
 use crate::world::queue::{MS, SECOND, Us};
 use crate::world::{Node, World};
+use xenon_api::Code;
 use xenon_election::{GroupConfig, State};
 use xenon_gtid::GtidSet;
 
@@ -45,6 +46,14 @@ impl World {
             && !self.has_partial_fault()
             && configs().next().is_some()
             && configs().all(|config| self.has_sound_majority(config))
+            && !self.leader_has_unverified_tables()
+    }
+
+    /// S5.5: such a leader waits for a voter whose tables are intact.
+    fn leader_has_unverified_tables(&self) -> bool {
+        let leader = self.leader().and_then(|at| self.nodes[at].agent.as_ref());
+        self.schedule.myisam
+            && leader.is_some_and(|agent| agent.node.status().warns_of(&[Code::TablesDiffer]))
     }
 
     /// Returns whether something works only in part. Detecting that takes its own time (L6, L7).

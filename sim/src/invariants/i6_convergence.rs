@@ -119,6 +119,12 @@ impl World {
         if !more.is_empty() {
             return Some(format!("{} has {more}, which its leader {} never took over", node.id, source.id));
         }
+        if server.table_loss != source.mysqld.table_loss {
+            return Some(format!(
+                "{} has other rows than {} in the table that is not crash-safe",
+                node.id, source.id
+            ));
+        }
         if server.pooled.is_some() {
             return Some(format!("{} follows, and has a client left that takes it for the primary", node.id));
         }

@@ -20,6 +20,7 @@ mod i8_no_dead_end;
 mod i9_archive;
 mod l2_open;
 mod s3_relay_logs;
+mod s5_unsafe_tables;
 mod service;
 mod sites;
 mod throttle;
@@ -39,7 +40,7 @@ const RECOVERY_TIMEOUT: Us = 180 * SECOND;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The invariant's name in the protocol: I1 … I19, G2 … G4, L2, S3, T1, W1, W4; or `busy` or `throttle`.
+    /// The invariant's name in the protocol: I1 … I19, G2 … G4, L2, S3, S5, T1, W1, W4; or `busy` or `throttle`.
     pub invariant: &'static str,
     /// The description of the violation.
     pub message: String,
@@ -82,6 +83,8 @@ pub(crate) struct History {
     pub(crate) allows_second_cluster: bool,
     /// For each node with a needless throttle: when it was first and last seen.
     needless_throttles: BTreeMap<usize, (Us, Us)>,
+    /// S5: the losses of the table that no leader has announced.
+    silent_losses: BTreeSet<u64>,
     /// The hosts that a fencing command has powered off, in order.
     pub(crate) fenced: Vec<usize>,
     /// G4: the plan of a promotion has named a replica, and no client has written since.

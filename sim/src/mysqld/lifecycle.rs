@@ -61,6 +61,11 @@ impl World {
 
     /// Ends the process immediately. Waiting commits stay in the binlog.
     pub(crate) fn end_server(&mut self, at: usize, why: &str) {
+        self.maybe_damage_table(at);
+        self.end_process(at, why);
+    }
+
+    fn end_process(&mut self, at: usize, why: &str) {
         let server = &mut self.nodes[at].mysqld;
         if server.process == Process::Down {
             return;
@@ -173,7 +178,7 @@ impl World {
         if server.hung || server.shutdown_would_release() && self.now < server.dumps_end_at + 100 * MS {
             return self.enqueue(20 * MS, Event::ShutdownEnds { at, process });
         }
-        self.end_server(at, "shut down in order");
+        self.end_process(at, "shut down in order");
         let server = &mut self.nodes[at].mysqld;
         (server.survived, server.ended_cleanly) = (server.binlog.len(), true);
     }

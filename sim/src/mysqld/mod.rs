@@ -134,6 +134,8 @@ pub(crate) struct Mysqld {
     pub(crate) renames: u32,
     /// The transactions that a reset of the binary log has removed from the GTID set. The tables still have them.
     pub(crate) forgotten: Vec<Tx>,
+    /// Identifies the rows that the table which is not crash-safe has lost; 0 if none. Equal numbers mean equal tables.
+    pub(crate) table_loss: u64,
     /// The agent's account has a password that the agent does not know.
     pub(crate) denies_agent: bool,
     // The process.
@@ -229,6 +231,7 @@ pub(crate) struct Data {
     term: Term,
     marker: Option<Gtid>,
     forgotten: Vec<Tx>,
+    table_loss: u64,
 }
 
 impl Data {
@@ -270,6 +273,7 @@ impl Mysqld {
             ended_cleanly: true,
             renames: 0,
             forgotten: Vec::new(),
+            table_loss: 0,
             denies_agent: false,
             process: Process::Down,
             number: 0,
@@ -336,6 +340,7 @@ impl Mysqld {
             term: self.term,
             marker: self.marker,
             forgotten: Vec::new(),
+            table_loss: self.table_loss,
         }
     }
 
@@ -384,6 +389,7 @@ impl Mysqld {
     pub(crate) fn swap(&mut self, mut data: Data) -> Data {
         std::mem::swap(&mut self.uuid, &mut data.uuid);
         std::mem::swap(&mut self.dir, &mut data.dir);
+        std::mem::swap(&mut self.table_loss, &mut data.table_loss);
         std::mem::swap(&mut self.binlog, &mut data.binlog);
         std::mem::swap(&mut self.harmless, &mut data.harmless);
         std::mem::swap(&mut self.channel, &mut data.channel);

@@ -14,6 +14,9 @@ const MARIADB_PERCENT: u64 = 40;
 /// The stream of the choice between hosts and containers.
 const CONTAINER_STREAM: u64 = 35;
 const CONTAINER_PERCENT: u64 = 25;
+/// The stream of the choice whether the servers have a table that is not crash-safe.
+const MYISAM_STREAM: u64 = 105;
+const MYISAM_PERCENT: u64 = 15;
 
 /// Generates one fault for a cluster of the given size.
 type Generator = fn(&mut Rng, usize) -> Fault;
@@ -92,6 +95,7 @@ pub(crate) fn schedule(seed: u64, wanted: Constraints) -> Schedule {
     }
     let mut schedule = Schedule { mariadb, ..of_size(seed, nodes, &mut rng) };
     schedule.containers = Rng::of(seed, CONTAINER_STREAM).percent(CONTAINER_PERCENT);
+    schedule.myisam = Rng::of(seed, MYISAM_STREAM).percent(MYISAM_PERCENT);
     super::half_working::add(&mut schedule);
     super::volumes::add(&mut schedule);
     if !schedule.listed {
@@ -137,6 +141,7 @@ pub(super) fn of_size(seed: u64, nodes: usize, rng: &mut Rng) -> Schedule {
         idle,
         mariadb: false,
         containers: false,
+        myisam: false,
         listed: false,
         disaster: false,
         length_ms,

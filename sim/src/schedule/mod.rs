@@ -32,6 +32,8 @@ pub struct Schedule {
     pub(crate) mariadb: bool,
     /// The agents shut their servers down when they stop (mysql.stop-with-agent).
     pub(crate) containers: bool,
+    /// The servers have a table that is not crash-safe (S5).
+    pub(crate) myisam: bool,
     /// The nodes form the cluster from `raft.members` (C7). The spares have a longer list, and join by themselves (C8).
     pub(crate) listed: bool,
     /// Lost hosts never return, and the operator has to get a primary from whatever is left (I17).

@@ -20,6 +20,7 @@ pub(super) fn write(schedule: &Schedule, f: &mut fmt::Formatter<'_>) -> fmt::Res
         idle,
         mariadb,
         containers,
+        myisam,
         listed,
         disaster,
         length_ms,
@@ -31,10 +32,11 @@ pub(super) fn write(schedule: &Schedule, f: &mut fmt::Formatter<'_>) -> fmt::Res
     let listed = if *listed { " listed 1" } else { "" };
     let disaster = if *disaster { " disaster 1" } else { "" };
     let containers = if *containers { " containers 1" } else { "" };
+    let myisam = if *myisam { " myisam 1" } else { "" };
     let mariadb = if *mariadb { " mariadb 1" } else { "" };
     writeln!(
         f,
-        "seed {seed} nodes {nodes} spares {spares}{standby}{witness}{idle}{mariadb}{containers}{listed}{disaster} length {length_ms}"
+        "seed {seed} nodes {nodes} spares {spares}{standby}{witness}{idle}{mariadb}{containers}{myisam}{listed}{disaster} length {length_ms}"
     )?;
     entries.iter().try_for_each(|Entry { at_ms, fault }| writeln!(f, "{at_ms} {fault}"))
 }
@@ -187,6 +189,7 @@ impl std::str::FromStr for Schedule {
             idle: false,
             mariadb: false,
             containers: false,
+            myisam: false,
             listed: false,
             disaster: false,
             length_ms: 0,
@@ -204,6 +207,7 @@ impl std::str::FromStr for Schedule {
                 "idle" => schedule.idle = value > 0,
                 "mariadb" => schedule.mariadb = value > 0,
                 "containers" => schedule.containers = value > 0,
+                "myisam" => schedule.myisam = value > 0,
                 "listed" => schedule.listed = value > 0,
                 "disaster" => schedule.disaster = value > 0,
                 "length" => schedule.length_ms = value,

@@ -24,6 +24,7 @@ mod self_forming;
 mod stop_hold;
 mod stopping;
 mod switching;
+mod unsafe_tables;
 mod xa_decisions;
 mod yielding;
 

@@ -6,11 +6,19 @@ use std::time::Duration;
 use xenon_api::{Code, NodeStatus};
 use xenon_testkit::{Flavor, Options};
 use xenon_tests::sites::RECOVERS;
-use xenon_tests::{COMES_UP, Story, create_on_hosts, options_of};
+use xenon_tests::{COMES_UP, HEALS, Story, create_on_hosts, options_of};
 
 async fn compare(story: &Story, names: &[&str]) -> Result<(Option<i32>, Value)> {
     let output = story.xenoncli(0, &[&["cluster", "compare", "-o", "json"], names].concat()).await?;
     Ok((output.status.code(), serde_json::from_slice(&output.stdout)?))
+}
+
+/// Changes a table without snapshots, until a statement fails.
+async fn keep_writing(story: &Story, primary: usize) -> Result<()> {
+    let mut sql = story.cluster.admin(primary).await?;
+    loop {
+        sql.run("UPDATE shop.old SET n = n + 1 WHERE n >= 0", HEALS).await?;
+    }
 }
 
 async fn finds_the_replica_that_differs(flavor: Flavor) -> Result<()> {
@@ -20,27 +28,39 @@ async fn finds_the_replica_that_differs(flavor: Flavor) -> Result<()> {
     story.run_on(primary, create).await?;
     let replica = (primary + 1) % 3;
     story.wait_for_count(replica, "shop.unchanged", 0).await?;
-    let (code, report) = compare(&story, &[]).await?;
-    ensure!(code == Some(0) && report["replicas"][1]["same"].as_u64() >= Some(3), "{report}");
+    story
+        .run_on(primary, "CREATE TABLE shop.old (n INT) ENGINE = MyISAM; INSERT INTO shop.old VALUES (0)")
+        .await?;
+    let (code, report) = tokio::select! {
+        compared = compare(&story, &[]) => compared?,
+        ended = keep_writing(&story, primary) => return ended,
+        ended = keep_writing(&story, primary) => return ended,
+    };
+    ensure!(code == Some(0) && report["replicas"][1]["same"].as_u64() >= Some(4), "{report}");
+    story.run_on(primary, "INSERT INTO shop.old VALUES (-1)").await?;
+    story.wait_for_count(replica, "shop.old WHERE n = -1", 1).await?;
 
     // `CHECKSUM TABLE` alone misses this change.
-    let change =
-        "SET sql_log_bin = 0; UPDATE shop.`a.b` SET v = 'a', w = 'bc'; CREATE TABLE shop.extra (id INT)";
+    let change = "SET sql_log_bin = 0; UPDATE shop.`a.b` SET v = 'a', w = 'bc'; CREATE TABLE shop.extra (id INT); \
+         DELETE FROM shop.old WHERE n = -1";
     let change = match flavor {
         Flavor::MySql => format!("SET GLOBAL super_read_only = 0; {change}; SET GLOBAL super_read_only = 1"),
         Flavor::MariaDb => change.to_owned(),
     };
     story.run_on(replica, &change).await?;
-    story.run_on(primary, "CREATE TABLE shop.old (id INT) ENGINE = MyISAM").await?;
+    story.run_on(primary, "CREATE TABLE shop.volatile (id INT) ENGINE = MEMORY").await?;
     let (code, report) = compare(&story, &["shop"]).await?;
     ensure!(code == Some(1), "{report}");
     let changed = story.cluster.node(replica)?.id();
     for found in [&report["replicas"][0], &report["replicas"][1]] {
-        let different =
-            if found["node"] == changed.as_str() { json!(["shop.a.b", "shop.extra"]) } else { json!([]) };
+        let different = if found["node"] == changed.as_str() {
+            json!(["shop.old", "shop.a.b", "shop.extra"])
+        } else {
+            json!([])
+        };
         ensure!(found["different"] == different, "{report}");
         ensure!(
-            found["not_compared"] == json!(["shop.old (the engine MyISAM has no snapshots)"]),
+            found["not_compared"] == json!(["shop.volatile (the engine MEMORY has no snapshots)"]),
             "{report}"
         );
     }

@@ -136,6 +136,7 @@ mod suspended;
 mod switchover;
 mod two_nodes;
 mod unprivileged_agent;
+mod unsafe_tables;
 mod verified_tls;
 mod waiting_commits;
 mod webhook;

@@ -11,7 +11,7 @@ use xenon_tests::{COMES_UP, HEALS, REBUILT, Story, options};
 
 const TORN: usize = 1000;
 
-fn skipped() -> bool {
+pub(crate) fn skipped() -> bool {
     let why = match () {
         () if !cfg!(debug_assertions) => "pausing an agent needs a build with debug assertions",
         () if std::fs::File::options().write(true).open("/dev/loop-control").is_err() => {

@@ -185,8 +185,9 @@ async fn old_primary_leads_again(flavor: Flavor) -> Result<()> {
     it.crash_after(tail_to_rewind).await?;
     it.restart_and_commit(12).await?;
 
-    // Crash recovery cannot undo this tail, so it becomes part of the cluster's history.
-    it.crash_after(it.write_tail("CREATE TABLE app.orphan (id INT PRIMARY KEY) ENGINE = MyISAM")).await?;
+    // Crash recovery cannot undo this tail, so it becomes part of the cluster's history. A MyISAM table would keep the
+    // crashed server from leading (S5); a MERGE table has no rows of its own.
+    it.crash_after(it.write_tail("CREATE TABLE app.orphan (id INT PRIMARY KEY) ENGINE = MRG_MyISAM")).await?;
     it.restart_and_commit(13).await?;
 
     let notes = story.cluster.admin(it.primary).await?.row("SELECT COUNT(*) FROM app.notes", HEALS).await?;
@@ -242,7 +243,7 @@ fn commit_in_doubt_across_a_yield(flavor: Flavor) -> Result<()> {
             let cut = story.strike(Fault::Cut(it.primary, direction, Reach::Nodes)).await?;
             let held = Held::commit(cluster, it.primary, conn).await?;
             if keeps_tail {
-                let statement = "CREATE TABLE app.orphan (id INT PRIMARY KEY) ENGINE = MyISAM";
+                let statement = "CREATE TABLE app.orphan (id INT PRIMARY KEY) ENGINE = MRG_MyISAM";
                 it.write_unacknowledged(statement, "orphan").await?;
             }
             strike(cluster.mysqld(it.primary)?, Signal::KILL)?;

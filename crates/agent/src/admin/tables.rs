@@ -20,7 +20,7 @@ pub(super) async fn list(context: &Context, database: Option<&str>, differing: &
             });
             let mut tables: Vec<TableEntry> = entries.collect();
             tables.extend(dropped(differing, &tables, database));
-            Reply::Ok(Response::Tables { tables })
+            Reply::Ok(Response::Tables { tables, compares_locked: true })
         }
         Ok(None) => Reply::refused(format!("there are more than {TABLES_MAX} tables"), "name one database"),
         Err(error) => Reply::refused(error.to_string(), "see xenoncli status"),

@@ -191,6 +191,12 @@ impl Io {
                     context.report(xenon_node::Input::Compared(compared)).await;
                 });
             }
+            Action::VerifyTables { round, order } => {
+                tokio::spawn(async move {
+                    let result = copy::verify_tables(&context, *order).await;
+                    context.report(xenon_node::Input::TablesVerified { round, result }).await;
+                });
+            }
             Action::Rebuild { id, work, request } => self.rebuild.begin(context, id, work, *request),
             Action::AbortRebuild => self.rebuild.abandon(),
             Action::DryRun { request, caller } => {
@@ -305,6 +311,10 @@ impl Io {
                     copy::serve_checksums(context.mysql_client.clone(), tables, is_requested, writer).await;
                     context.report(xenon_node::Input::ChecksumsServed).await;
                 });
+            }
+            ServedStream::LockedChecksum { table, hold, is_requested } => {
+                let mysql_client = context.mysql_client.clone();
+                tokio::spawn(copy::serve_locked_checksum(mysql_client, table, hold, is_requested, writer));
             }
             ServedStream::Copy { to, method, throttle_mib_s, data_dir } => {
                 let request = rebuild::Donation { to, method, throttle_mib_s, data_dir };

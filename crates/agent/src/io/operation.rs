@@ -20,6 +20,8 @@ use xenon_plan::{AccountCheck, HostError, Planned, SqlError, Step, Variables};
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit for an optional first attempt to disconnect the clients. It delays the kill of an unresponsive server (D3).
 const EARLY_FENCE_TIMEOUT: Duration = Duration::from_millis(500);
+/// S5: the limit for checking and repairing one table.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 /// Waits for the applier are split into slices of this length, with an observation between them.
 const APPLY_SLICE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a new source may take to get its first replicas: waiting longer would gain nothing.
@@ -266,6 +268,20 @@ async fn run_step(
         Step::WriteEmpties { gtids } => {
             let written = control.write_empties(gtids, STATEMENT_TIMEOUT).await?;
             return Ok(StepOutcome::Done(Some(format!("{written} written"))));
+        }
+        Step::RepairTables { tables } => {
+            let mut damaged = Vec::new();
+            for table in tables {
+                if !control.repair_table(table, REPAIR_TIMEOUT).await? {
+                    damaged.push(format!(
+                        "{}.{} is still damaged, so restore it from a backup",
+                        table.0, table.1
+                    ));
+                }
+            }
+            if !damaged.is_empty() {
+                return Ok(StepOutcome::SomeFailed(damaged));
+            }
         }
         Step::RaiseAutoIncrements => {
             let refused = control.raise_auto_increments(STATEMENT_TIMEOUT).await?;

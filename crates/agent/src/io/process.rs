@@ -172,6 +172,15 @@ async fn report_end(mysqld: Arc<Mysqld>, context: Arc<Context>) {
     }
     let detail = describe_exit(&mysqld.exit_record().await);
     context.report(NodeInput::Exited { pid, detail }).await;
+    // S5: the tables of a server that has shut down are trusted, even if the host loses power next.
+    let options = context.mysqld_options(None);
+    tokio::task::spawn_blocking(move || {
+        let Some(data_dir) = xenon_mysqld::recorded_data_dir(&options) else { return };
+        if let Err(error) = xenon_mysqld::sync_table_files(&data_dir) {
+            // A rebuild may have moved the directory. Otherwise the kernel writes the files within seconds.
+            tracing::debug!(%error, "the files of tables that are not crash-safe were not synced");
+        }
+    });
 }
 
 /// Log entries that never explain an exit: ended agent or replica sessions, and replication errors, which occur at

@@ -17,6 +17,8 @@ use xenon_plan::ServerPaths;
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for persisting the variables that make the server start read-only.
 const PERSIST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The server may have to read the definition of every table.
+const LIST_TIMEOUT: Duration = Duration::from_secs(600);
 /// The limit for each statement that reviews AUTO_INCREMENT counters. One of them lists all tables.
 const REVIEW_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the server may take for one round of purging.
@@ -55,6 +57,9 @@ pub(super) async fn ask(context: Arc<Context>, question: Query, pid: Option<i32>
             Input::ApplierTables(mysql_client.applier_tables(ASK_TIMEOUT).await.unwrap_or_default())
         }
         Query::Clone(check) => Input::CloneChecked(mysql_client.check_clone(check, ASK_TIMEOUT).await),
+        Query::UnsafeTables { round } => {
+            Input::UnsafeTables { round, result: mysql_client.unsafe_tables(LIST_TIMEOUT).await }
+        }
         Query::AutoIncrements => {
             if let Err(error) = mysql_client.review_auto_increments(REVIEW_TIMEOUT).await {
                 tracing::debug!(%error, "the AUTO_INCREMENT counters are not reviewed; a promotion reads them");

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 use xenon_api::{COMPARED_TABLES_MAX, Code, Comparison, ComparisonState, Request, Response, TableEntry};
+use xenon_plan::is_crash_unsafe;
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -47,7 +48,7 @@ pub(crate) async fn run(selection: Selection, access: &Access, output: Output) -
         return Err(Failure::new("there is no primary to compare with").hint("see xenoncli status"));
     };
     let began = Instant::now();
-    let tables = list(&session, primary.id.as_str(), &selection).await?;
+    let (tables, _) = list(&session, primary.id.as_str(), &selection).await?;
     selection.require_in(&tables)?;
     let mut replicas = Vec::new();
     for member in primary.members.iter().filter(|member| !member.witness && member.id != primary.id) {
@@ -105,13 +106,16 @@ impl Selection {
     }
 }
 
-async fn list(session: &Session, node: &str, selection: &Selection) -> Outcome<Tables> {
+/// Returns a node's tables, and whether its agent can compare tables under locks.
+async fn list(session: &Session, node: &str, selection: &Selection) -> Outcome<(Tables, bool)> {
     let request = Request::Tables { database: selection.database.clone() };
-    let Response::Tables { mut tables } = session.ask(node, request, LIST_TIMEOUT).await? else {
+    let Response::Tables { mut tables, compares_locked } = session.ask(node, request, LIST_TIMEOUT).await?
+    else {
         return Err(Failure::unexpected_response(node));
     };
     tables.retain(|table| selection.tables.is_empty() || selection.tables.contains(&table.name));
-    Ok(tables.into_iter().map(|table| ((table.database.clone(), table.name.clone()), table)).collect())
+    let tables = tables.into_iter().map(|table| ((table.database.clone(), table.name.clone()), table));
+    Ok((tables.collect(), compares_locked))
 }
 
 /// Compares the primary's tables, and those that only the replica has.
@@ -121,19 +125,25 @@ async fn compare(
     mut tables: Tables,
     replica: &mut Replica,
 ) -> Outcome {
-    for (key, table) in list(session, &replica.node, selection).await? {
+    let (own, compares_locked) = list(session, &replica.node, selection).await?;
+    for (key, table) in own {
         tables.entry(key).or_insert(table);
     }
     let (innodb, others): (Vec<_>, Vec<_>) = tables.into_values().partition(|table| table.engine == "InnoDB");
+    let (locked, others): (Vec<_>, Vec<_>) =
+        others.into_iter().partition(|table| compares_locked && is_crash_unsafe(&table.engine));
     replica.without_snapshots = others.len();
     for TableEntry { database, name, engine, .. } in others {
         replica.not_compared.push(format!("{database}.{name} (the engine {engine} has no snapshots)"));
     }
-    for batch in batches(innodb) {
-        let comparison = compare_batch(session, &replica.node, batch).await?;
-        replica.same += comparison.same.len();
-        replica.different.extend(comparison.other);
-        replica.not_compared.extend(comparison.left_out);
+    // MySQL 5.7 fails at the first InnoDB table, so those come last.
+    for (tables, locked) in [(locked, true), (innodb, false)] {
+        for batch in batches(tables) {
+            let comparison = compare_batch(session, &replica.node, batch, locked).await?;
+            replica.same += comparison.same.len();
+            replica.different.extend(comparison.other);
+            replica.not_compared.extend(comparison.left_out);
+        }
     }
     Ok(())
 }
@@ -156,12 +166,17 @@ fn batches(tables: Vec<TableEntry>) -> Vec<Vec<(String, String)>> {
     batches
 }
 
-async fn compare_batch(session: &Session, node: &str, tables: Vec<(String, String)>) -> Outcome<Comparison> {
+async fn compare_batch(
+    session: &Session,
+    node: &str,
+    tables: Vec<(String, String)>,
+    locked: bool,
+) -> Outcome<Comparison> {
     let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let id = u64::try_from(since_epoch.as_micros()).unwrap_or_default();
     let mut ran_at = Instant::now();
     loop {
-        let request = Request::CompareTables { id, tables: tables.clone() };
+        let request = Request::CompareTables { id, tables: tables.clone(), locked };
         let Response::Comparison { state } = session.ask(node, request, ANSWER_TIMEOUT).await? else {
             return Err(Failure::unexpected_response(node));
         };
@@ -179,7 +194,7 @@ async fn compare_batch(session: &Session, node: &str, tables: Vec<(String, Strin
 }
 
 impl Replica {
-    /// A MyISAM table must not keep a finding about unlogged writes for ever. The command still names it, and fails.
+    /// A MEMORY table must not keep a finding about unlogged writes for ever. The command still names it, and fails.
     fn has_no_known_difference(&self) -> bool {
         self.different.is_empty() && self.not_compared.len() == self.without_snapshots
     }

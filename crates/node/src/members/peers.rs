@@ -22,6 +22,8 @@ pub(crate) struct Peers {
     heard: BTreeMap<NodeId, Instant>,
     /// The voters that last refused this node because it lacks their transactions, since a leader was last known.
     ahead: BTreeSet<NodeId>,
+    /// S5: the members whose servers may have lost rows, by their last message.
+    lacking_rows: BTreeSet<NodeId>,
     /// The cluster of the last message, for answers of a node that has none yet.
     cluster: Option<Uuid>,
     /// The addresses of each member: its location, then those it has connected from since it moved there.
@@ -51,6 +53,11 @@ impl Peers {
             return false;
         }
         self.heard.insert(id.clone(), now);
+        if envelope.may_lack_rows {
+            self.lacking_rows.insert(id.clone());
+        } else {
+            self.lacking_rows.remove(id);
+        }
         match &envelope.message {
             _ if core.leader().is_some() => self.ahead.clear(),
             Message::VoteReply { refusal: Some(Refusal::Behind { .. }), .. } => {
@@ -102,12 +109,18 @@ impl Peers {
         self.ahead.iter()
     }
 
+    /// Returns the members whose servers may have lost rows.
+    pub(crate) fn lacking_rows(&self) -> impl Iterator<Item = &NodeId> {
+        self.lacking_rows.iter()
+    }
+
     /// Forgets nodes that are no members any more.
     pub(crate) fn forget_non_members(&mut self, core: &Election) {
         let Some(config) = core.config() else { return };
         if self.heard.len() > config.members.len() {
             self.heard.retain(|id, _| config.members.contains_key(id));
             self.of.retain(|id, _| config.members.contains_key(id));
+            self.lacking_rows.retain(|id| config.members.contains_key(id));
             self.changes += 1;
         }
     }

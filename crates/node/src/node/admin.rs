@@ -86,6 +86,12 @@ impl Node {
                 Reply::refused(why, "commit or roll back these XA branches there, or name another donor"),
             );
         }
+        if self.server.doubts_tables() {
+            let what = "its tables that are not crash-safe are not verified yet";
+            return self
+                .out
+                .answer(caller, Reply::Refused(Refusal::transient(what, "wait, or name another donor")));
+        }
         if self.core.may_repair_data() && !server.unapplied().is_empty() {
             return self.out.answer(
                 caller,

@@ -190,7 +190,9 @@ impl Node {
             Request::DonorFacts { streams } => return self.on_donor_facts(streams, reply),
             Request::MayRebuild { node, over } => self.rebuild.may_rebuild(cx, &node, over),
             Request::Copies { copy, over } => self.rebuild.on_copy_progress(cx, copy, over),
-            Request::CompareTables { id, tables } => self.recovery.comparisons.on_request(cx, id, tables),
+            Request::CompareTables { id, tables, locked } => {
+                self.recovery.comparisons.on_request(cx, id, tables, locked)
+            }
             Request::LostCommits { cluster, known } => {
                 let Some(answer) = self.losses.counting.on_request(cx, out, cluster, known, reply) else {
                     return;

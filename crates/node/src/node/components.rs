@@ -203,6 +203,7 @@ impl Node {
                     // The clone's replication source was reset, so a new observation is needed.
                     self.server.on_change(&server_context!(self));
                     self.recovery.comparisons.forget(&mut self.out);
+                    self.server.on_tables_copied();
                     self.server.until.release_applier();
                 }
             }

@@ -163,6 +163,9 @@ impl Node {
             needed: self.departure.needs(&context!(self), to),
             held: self.departure.holds(&context!(self), to),
             lease: Some(self.leases.note_for(&self.core, to, &message)),
+            may_lack_rows: self.may_lack_rows(),
+            tables_accepted: matches!(message, Message::Heartbeat { .. })
+                .then(|| self.server.history.tables_accepted()),
             from,
             cluster,
             message,
@@ -195,6 +198,8 @@ impl Node {
         self.flow.on_message(cx, &envelope);
         self.departure.on_message(cx, &envelope);
         self.reports.on_message(cx, out, &envelope);
+        let is_rebuilding = self.rebuild.phase().is_some();
+        self.server.on_accepted_tables(&server_context!(self), &envelope, is_rebuilding);
         let Envelope { from, cluster, message, .. } = envelope;
         self.server.classify_for_voter(&message);
         if let Message::Vote { position, server_uuid, only_freeze: false, .. } = &message {

@@ -388,6 +388,14 @@ impl Node {
                     self.publish_view();
                 }
             }
+            Input::UnsafeTables { round, result } => {
+                self.server.on_tables_listed(server_cx, out, round, result);
+                self.publish_view();
+            }
+            Input::TablesVerified { round, result } => {
+                self.server.on_tables_verified(server_cx, out, round, result);
+                self.publish_view();
+            }
             Input::ServerPaths { paths, disks, as_root } => {
                 self.server.tmpdirs.watch(out, &paths.tmp, as_root);
                 self.server.on_paths(server_cx, out, *paths, disks, as_root)

@@ -102,6 +102,8 @@ impl Node {
     /// Returns the replicas within the lag limit. Only the leader has this information.
     fn fresh_members(&self) -> Vec<ClientServer> {
         let uuid = self.server.observed().map(|server| server.server_uuid);
+        let lacking_rows: Vec<_> =
+            self.peers.lacking_rows().filter_map(|id| self.core.server_of(id)).collect();
         let is_fresh = |report: &&Report| {
             let lag = Duration::from_millis(report.behind_ms);
             // G7: a read would take longer across the link than on the primary.
@@ -109,6 +111,7 @@ impl Node {
             site.is_none_or(|site| self.config.server.site.as_deref().is_none_or(|own| own == site))
                 && report.position.is_some()
                 && !report.stuck
+                && !lacking_rows.contains(&(&*report.source_host, report.source_port))
                 && !report.source_host.is_empty()
                 && report.receives_from == uuid
                 && lag <= self.lag_max()

@@ -67,6 +67,7 @@ impl Node {
         let unfit = view.unfit.or_else(|| self.rebuild.missing_data.need().map(|need| need.to_string()));
         let unfit = unfit.or_else(|| self.departure.unfit_reason());
         let unfit = unfit.or_else(|| self.recovery.comparisons.unfit_reason(self.core.followed().is_some()));
+        let unfit = unfit.or_else(|| self.server.unverified_tables_reason(self.core.followed().is_some()));
         let unfit = unfit.or_else(|| self.maintenance.unfit_reason(&context!(self)));
         let possible_replicas = self.members.absent.possible_replicas(&context!(self));
         LocalView { unfit, possible_replicas, ..view }

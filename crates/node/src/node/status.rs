@@ -189,6 +189,9 @@ impl Node {
         let missed = coded(Code::SwitchoverFailed, self.switchover.scheduled().warning(self.now));
         all.extend(missed.map(|it| it.with_command(Command::CancelSwitchover)));
         all.extend(coded(Code::TablesDiffer, self.recovery.comparisons.warning(&cx)));
+        if !self.rebuild.holds_role() {
+            all.extend(self.server.unverified_tables_warning());
+        }
         all.extend(self.flow.warning());
         all.extend(self.departure.warning(self.now));
         all.extend(self.agent_warnings.unmovable_accounts.iter().map(|user| unmovable_account(user)));

@@ -4,6 +4,7 @@ use super::Node;
 use crate::context::{context, server_context};
 use crate::{Action, Caller, ServedStream, StreamRefusal};
 use std::path::PathBuf;
+use std::time::Duration;
 use xenon_api::{EventKind, StreamRequest, Wanted};
 
 impl Node {
@@ -37,6 +38,10 @@ impl Node {
             Wanted::Checksums { tables, is_requested } => {
                 self.recovery.comparisons.serve(&self.core)?;
                 Ok(ServedStream::Checksums { tables, is_requested })
+            }
+            Wanted::LockedChecksum { .. } if !self.core.is_open_leader() => Err(StreamRefusal::NotPrimary),
+            Wanted::LockedChecksum { table, hold_ms, is_requested } => {
+                Ok(ServedStream::LockedChecksum { table, hold: Duration::from_millis(hold_ms), is_requested })
             }
             Wanted::Copy { method, throttle_mib_s } => {
                 self.rebuild.may_serve_copy(&context!(self), &mut self.out, &from, method)?;

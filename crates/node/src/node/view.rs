@@ -174,6 +174,9 @@ impl Node {
         if !self.core.record().errant.is_empty() {
             return Err("this node has transactions that the leader lacks (INVALID)");
         }
+        if self.may_lack_rows() {
+            return Err("its tables may have lost rows in a crash");
+        }
         let Some(server) = self.server.observed() else { return Err("mysqld does not answer") };
         if server.offline_mode {
             return Err("its server refuses clients (offline_mode)");
@@ -189,6 +192,11 @@ impl Node {
             }
             Some(_) => Ok(()),
         }
+    }
+
+    /// S3.8, S5: returns whether the server may lack rows that its GTID set includes.
+    pub(super) fn may_lack_rows(&self) -> bool {
+        self.server.doubts_tables() || self.core.record().possible_loss.as_ref().is_some_and(|loss| loss.rows)
     }
 
     pub(super) fn update_readiness(&mut self) {

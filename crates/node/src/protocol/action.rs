@@ -218,6 +218,13 @@ pub enum Action {
     },
     /// Look for commits that the cluster has lost.
     Loss(Box<crate::LossAction>),
+    /// S5: verify the tables that are not crash-safe.
+    VerifyTables {
+        /// Identifies the answer.
+        round: u64,
+        /// The tables and the leader.
+        order: Box<crate::Verification>,
+    },
     /// Compare tables with the leader's.
     CompareTables {
         /// The leader.
@@ -404,6 +411,15 @@ pub enum ServedStream {
         /// An operator has asked, so no table is too large.
         is_requested: bool,
     },
+    /// S5: the checksum of a table, under a lock.
+    LockedChecksum {
+        /// Its schema and name.
+        table: (String, String),
+        /// How long the lock waits for the requesting node.
+        hold: Duration,
+        /// An operator has asked, so no table is too large.
+        is_requested: bool,
+    },
     /// W4: a copy of the data here.
     Copy {
         /// The node that gets it.
@@ -438,6 +454,11 @@ pub enum Query {
     ApplierTables,
     /// W4: count XA transactions, and abort a CLONE that has deadlocked with one.
     Clone(xenon_plan::CloneCheck),
+    /// S5: list the user tables whose engine is not crash-safe.
+    UnsafeTables {
+        /// Identifies the answer.
+        round: u64,
+    },
     /// L2: note the AUTO_INCREMENT counters that a promotion need not read. There is no answer.
     AutoIncrements,
     /// List the lock waits.

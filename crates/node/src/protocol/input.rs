@@ -189,6 +189,20 @@ pub enum Input {
     GtidReuse(GtidReuseOutcome),
     /// W1: the result of comparing the tables affected by a rewind with the leader's.
     Compared(Result<xenon_api::Comparison, HostError>),
+    /// S5: the user tables whose engine is not crash-safe.
+    UnsafeTables {
+        /// The round of the query.
+        round: u64,
+        /// The database and name of each.
+        result: Result<Vec<(String, String)>, SqlError>,
+    },
+    /// S5: those tables were compared with the leader's.
+    TablesVerified {
+        /// The round of the order.
+        round: u64,
+        /// The verdict, or why there is none.
+        result: Result<crate::TableVerdict, HostError>,
+    },
     /// The result of a search for commits that the cluster has lost.
     Loss(Box<crate::LossEvent>),
     /// The executed GTID sets of the other members that answered.

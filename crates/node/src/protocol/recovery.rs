@@ -76,6 +76,30 @@ pub enum ComparedTables {
     Rewound(PathBuf),
     /// The tables that an operator has named, each by its database and name.
     Requested(Vec<(String, String)>),
+    /// The same for tables without snapshots, which are read under locks.
+    Locked(Vec<(String, String)>),
+}
+
+/// S5: an order to compare the tables that are not crash-safe with the leader's.
+#[derive(Debug, Clone)]
+pub struct Verification {
+    /// The leader.
+    pub leader: NodeId,
+    /// The cluster's UUID.
+    pub cluster: Uuid,
+    /// The database and name of each table, as they were after the crash.
+    pub tables: Vec<(String, String)>,
+    /// How long this server may take to reach the leader's position. A table's writers may wait that long.
+    pub patience: std::time::Duration,
+}
+
+/// S5: the result of a [`Verification`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TableVerdict {
+    /// Every table is sound, and has the leader's rows.
+    Intact,
+    /// The node needs a rebuild. The text names a table and its fault.
+    Damaged(String),
 }
 
 /// W2: an order to fetch transactions from a voter that cannot lead, and to execute them here.

@@ -132,6 +132,7 @@ impl Rebuild {
             .server
             .is_data_corrupt()
             .then_some("InnoDB finds its files corrupt, and mysqld does not start"));
+        let lost_rows = lost_rows.or(cx.server.damaged_tables());
         let need =
             RebuildReason::of(&cx.server.faults().dir, cx.server.observed(), &record.errant, lost_rows);
         need.or_else(|| unusable_new_data(cx))

@@ -300,6 +300,9 @@ fn data_risk(cx: &Context) -> Option<String> {
         let errant = xenon_plan::brief(&record.errant);
         return Some(format!("this node has errant transactions: {errant}"));
     }
+    if cx.server.doubts_tables() {
+        return Some("this node's tables that are not crash-safe may have lost rows".to_owned());
+    }
     let possible_loss = record.possible_loss.as_ref().filter(|loss| loss.holes || loss.rows)?;
     Some(format!("this node has possibly lost transactions ({})", possible_loss.reason))
 }

@@ -187,8 +187,9 @@ impl Rebuild {
     /// Whether an automatic rebuild still has a reason: an operator may have repaired the data while the agent was
     /// down.
     fn still_needed(&mut self, cx: &Context, out: &mut Out) -> bool {
-        // Healthy replication does not rule out missing data that was written without GTIDs.
+        // Healthy replication does not rule out missing data that was written without GTIDs, or lost in a crash.
         if !replicates_cleanly(cx)
+            || cx.server.damaged_tables().is_some()
             || self.missing_data.need().is_some()
             || self.missing_data.unlogged.need().is_some()
         {

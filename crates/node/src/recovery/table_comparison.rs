@@ -133,7 +133,13 @@ impl Comparisons {
     }
 
     /// Begins an operator's comparison, or reports its state.
-    pub(crate) fn on_request(&mut self, cx: &Context, id: u64, tables: Vec<(String, String)>) -> Reply {
+    pub(crate) fn on_request(
+        &mut self,
+        cx: &Context,
+        id: u64,
+        tables: Vec<(String, String)>,
+        locked: bool,
+    ) -> Reply {
         if tables.len() > COMPARED_TABLES_MAX {
             let what = format!("a comparison covers at most {COMPARED_TABLES_MAX} tables");
             return Reply::refused(what, "name fewer tables");
@@ -145,7 +151,9 @@ impl Comparisons {
                 requested.result.clone().unwrap_or(progress)
             }
             _ if self.waiting.is_empty() && !self.running => {
-                self.waiting.push_back(ComparedTables::Requested(tables));
+                let tables =
+                    if locked { ComparedTables::Locked(tables) } else { ComparedTables::Requested(tables) };
+                self.waiting.push_back(tables);
                 self.requested = Some(Requested { id, asked_at: cx.now, result: None });
                 ComparisonState::Waiting
             }
@@ -155,7 +163,7 @@ impl Comparisons {
     }
 
     fn is_requested(&self) -> bool {
-        matches!(self.waiting.front(), Some(ComparedTables::Requested(_)))
+        matches!(self.waiting.front(), Some(ComparedTables::Requested(_) | ComparedTables::Locked(_)))
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -304,7 +312,7 @@ impl Comparisons {
 }
 
 /// Returns how long the replica may take to reach the leader's position, or `None` while it lags too much for that.
-fn patience(is_voter: bool, lag_us: Option<u64>) -> Option<Duration> {
+pub(crate) fn patience(is_voter: bool, lag_us: Option<u64>) -> Option<Duration> {
     let patience = if is_voter { VOTER_PATIENCE } else { NON_VOTER_PATIENCE };
     // The other half is for the round trips to the leader, and for its snapshot.
     (Duration::from_micros(lag_us?) < patience / 2).then_some(patience)

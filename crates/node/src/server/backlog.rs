@@ -30,11 +30,19 @@ struct ApplierWait {
 
 impl BacklogWatch {
     /// Returns an event when a backlog begins or ceases to delay this node's promotion. Called in every turn.
+    /// With `seeks_successor`, the leader yields even without a backlog (S5).
     #[must_use]
-    pub(super) fn check(&mut self, cx: &ServerContext, local: &Local, out: &mut Out) -> Option<Event> {
+    pub(super) fn check(
+        &mut self,
+        cx: &ServerContext,
+        local: &Local,
+        out: &mut Out,
+        seeks_successor: bool,
+    ) -> Option<Event> {
         let Some((backlog, remaining)) = promotion_backlog(cx, local) else {
             self.wait = None;
-            return cx.core.backlog().is_some().then_some(Event::Applying(None));
+            let empty = seeks_successor.then_some(Backlog { source: None, pins_source: false });
+            return (cx.core.backlog() != empty.as_ref()).then_some(Event::Applying(empty));
         };
         let wait = self.wait.get_or_insert_with(|| ApplierWait {
             since: cx.now,

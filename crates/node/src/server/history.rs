@@ -59,6 +59,24 @@ struct SavedHistory {
     /// D2, MariaDB: a client's `KILL` has released waiting commits since the last promotion in this run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_released_commits: bool,
+    /// S5: why the tables that are not crash-safe may differ from the cluster's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    table_doubt: Option<TableDoubt>,
+    /// S5: identifies the last time that a leader's unverified tables became the cluster's, as far as this node has heard.
+    #[serde(default)]
+    tables_accepted: u64,
+}
+
+/// S5: a reason to verify the tables that are not crash-safe.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum TableDoubt {
+    /// The previous run has ended, perhaps by a shutdown.
+    RunEnded,
+    /// A run has ended without a shutdown.
+    Crashed,
+    /// A leader has accepted its own unverified tables, so these may be the better ones.
+    LeaderCrashed,
 }
 
 /// Data that was applied with filters, or with errors skipped.
@@ -150,6 +168,22 @@ impl HistoryFile {
         self.current.has_released_commits
     }
 
+    pub(super) fn table_doubt(&self) -> Option<TableDoubt> {
+        self.current.table_doubt
+    }
+
+    pub(super) fn set_table_doubt(&mut self, doubt: Option<TableDoubt>) {
+        self.current.table_doubt = doubt;
+    }
+
+    pub(crate) fn tables_accepted(&self) -> u64 {
+        self.current.tables_accepted
+    }
+
+    pub(super) fn set_tables_accepted(&mut self, accepted: u64) {
+        self.current.tables_accepted = accepted;
+    }
+
     /// Returns the agent's change to `max_connections`, if there is one.
     pub(super) fn connection_limit(&self) -> Option<ConnectionLimit> {
         self.current.connection_limit
@@ -182,7 +216,15 @@ impl HistoryFile {
 
     /// Ends the current run, because mysqld is about to start or may have been started externally.
     pub(super) fn end_run(&mut self) {
+        let table_doubt = match self.current.table_doubt {
+            None if self.has_answered() => Some(TableDoubt::RunEnded),
+            // The end of the run before this one is never checked now.
+            Some(TableDoubt::RunEnded) if self.has_answered() => Some(TableDoubt::Crashed),
+            doubt => doubt,
+        };
         self.current = SavedHistory {
+            table_doubt,
+            tables_accepted: self.current.tables_accepted,
             before: self.run_before(),
             holes: self.current.holes.take(),
             is_new: self.current.is_new,
@@ -227,10 +269,14 @@ impl HistoryFile {
 
     /// Asks whether the previous run ended with a clean shutdown.
     pub(super) fn check_last_shutdown(&self, out: &mut Out, paths: Option<&LogPaths>) {
-        let Some(previous) = self.unchecked_previous_run() else { return };
+        let matters_for_tables = self.current.table_doubt == Some(TableDoubt::RunEnded) && paths.is_some();
+        if !matters_for_tables && self.unchecked_previous_run().is_none() {
+            return;
+        }
+        let Some(previous) = &self.current.before else { return };
         out.act(Action::Query(Query::LastShutdown {
             start: self.current.start.clone(),
-            binlog: previous.binlog_file.clone(),
+            binlog: previous.history.binlog_file.clone(),
             paths: paths.cloned().map(Box::new),
         }));
     }
@@ -292,7 +338,10 @@ impl HistoryFile {
         self.current.history.primary_in = Some(term);
         self.current.may_have_tail = true;
         // C6: an elected node's data is the cluster's. A loss that is still reported would put the primary in doubt again.
-        self.current.before.take_if(|before| before.has_shut_down == Some(false));
+        let boot = self.current.history.boot.as_deref();
+        self.current.before.take_if(|before| {
+            before.has_shut_down == Some(false) && lost_rows(&before.history, boot).is_some()
+        });
         self.current.holes = None;
     }
 
@@ -379,8 +428,8 @@ impl HistoryFile {
         out.act(Action::WriteState(if is_urgent { write.awaited() } else { write }));
     }
 
-    /// Returns whether an accepted loss, the end of C9's wait, the original connection limit or a reason against a
-    /// rewind is not on disk yet.
+    /// Returns whether an accepted loss, the end of C9's wait, the original connection limit, the first observation of a
+    /// run or a reason against a rewind is not on disk yet.
     fn is_urgent(&self) -> bool {
         let HistoryFile { current, submitted } = self;
         let accepts_crash_loss = submitted.before.is_some() && current.before.is_none();
@@ -388,7 +437,10 @@ impl HistoryFile {
         let ends_first_wait = submitted.is_new && !current.is_new;
         let forbids_rewind = current.history.degraded.is_some() || current.start.is_empty();
         let raises_limit = submitted.connection_limit.is_none() && current.connection_limit.is_some();
+        // S5: a run that was never observed counts as one that wrote nothing.
+        let is_first_observed = submitted.history.commits.is_none() && current.history.commits.is_some();
         accepts_crash_loss
+            || is_first_observed
             || accepts_holes
             || ends_first_wait
             || raises_limit
@@ -404,6 +456,9 @@ impl HistoryFile {
         }
         let Some(previous) = &mut current.before else { return false };
         previous.has_shut_down = Some(has_shut_down);
+        if current.table_doubt == Some(TableDoubt::RunEnded) {
+            current.table_doubt = if has_shut_down { None } else { Some(TableDoubt::Crashed) };
+        }
         true
     }
 

@@ -16,7 +16,7 @@
 //! | Faults | `faults` collects them, with `disk` and `observation_errors` |
 //! | Giving up leadership | `hand_over` (L6), `steps` (L2), `logins` (L7), `backlog` (T5) |
 //! | Saved state | `history` of mysqld's runs, its `position`, the paths of its `logs`, the owner of an `until` condition |
-//! | Divergent data | `harmless`, `binlog_reset`, `rejection`, `repair` |
+//! | Divergent data | `harmless`, `binlog_reset`, `rejection`, `repair`, `unsafe_tables` |
 //! | Serving other members | `tail` sends transactions to a candidate; `donor` and `clone_deadlock` protect copies |
 //! | Periodic remedies | `auto_increment`, `connections`, `idle_readers`, `locks`, `marker_wait`, `non_members`, `space_waiters`, `startup` |
 //! | Warnings | `warnings` collects them; `found_writable`, `stall` and `tmpdir` only warn |
@@ -61,6 +61,7 @@ mod startup;
 pub(crate) mod steps;
 pub(crate) mod tail;
 mod tmpdir;
+mod unsafe_tables;
 mod until;
 pub(crate) mod view;
 mod warnings;
@@ -115,6 +116,7 @@ pub(crate) struct Server {
     pub(crate) clone_watch: clone_deadlock::CloneWatch,
     pub(crate) backlog: backlog::BacklogWatch,
     marker_watch: marker_wait::MarkerWatch,
+    table_watch: unsafe_tables::TableWatch,
     donor: donor::DonorState,
     pub(crate) until: until::Until,
     pub(crate) tmpdirs: tmpdir::Tmpdirs,
@@ -156,6 +158,7 @@ impl Server {
             clone_watch: clone_deadlock::CloneWatch::default(),
             backlog: backlog::BacklogWatch::default(),
             marker_watch: marker_wait::MarkerWatch::default(),
+            table_watch: unsafe_tables::TableWatch::default(),
             donor: donor::DonorState::default(),
             tmpdirs: tmpdir::Tmpdirs::default(),
             replication_watch: stall::ReplicationWatch::default(),
@@ -178,12 +181,14 @@ impl Server {
         self.clone_watch.check(cx.now, &self.local, out);
         self.locks.check(cx, &self.local, out);
         self.counter_review.check(cx.now, &self.local, out);
+        self.check_tables(cx, out);
         self.startup.check(cx.now, &self.local, &self.fault_watch.faults.disk, out);
     }
 
     #[must_use]
     pub(crate) fn watch_backlog(&mut self, cx: &ServerContext, out: &mut Out) -> Option<Event> {
-        self.backlog.check(cx, &self.local, out)
+        let seeks_successor = self.seeks_intact_successor(cx);
+        self.backlog.check(cx, &self.local, out, seeks_successor)
     }
 
     pub(crate) fn save_until_owner(&mut self, cx: &ServerContext, out: &mut Out, compares_tables: bool) {

@@ -68,6 +68,7 @@ impl Server {
             / u32::try_from(probe_interval_ms).unwrap_or(1);
         self.history.begin_run(mysqld.start_id.clone(), cx.agent.boot.clone(), mysqld_is_ours);
         self.history.check_last_shutdown(out, self.logs.paths());
+        self.table_watch.restart();
         self.local.process = ProcessState::Running(mysqld);
         self.logs.expire();
         self.watch_process(out);

@@ -78,6 +78,7 @@ impl Server {
             plan = plan.without_observation();
         }
         let Plan { mut steps, mut warnings } = plan;
+        self.plan_for_tables(cx, &mut steps);
         if self.donor.postpones_opening() {
             stop_before_opening(&mut steps);
         }
@@ -172,13 +173,16 @@ impl Server {
 }
 
 /// Removes the step that opens the server, and those after it. Returns whether the plan had that step.
-fn stop_before_opening(steps: &mut Vec<Planned>) -> bool {
+pub(super) fn stop_before_opening(steps: &mut Vec<Planned>) -> bool {
     // The counters are raised in every plan that opens, so a plan without the opening would repeat that without end.
     let opens = |planned: &Planned| matches!(planned.step, Step::RaiseAutoIncrements | Step::Open);
     let Some(open) = steps.iter().position(opens) else { return false };
     steps.truncate(open);
-    // Only the marker needs `AllowOwnWrites`, which also lets clients with SUPER write. Their commits could block a copy (W4.20).
-    if !steps.iter().any(|planned| matches!(planned.step, Step::WriteMarker { .. })) {
+    // Only these steps need `AllowOwnWrites`, which also lets clients with SUPER write. Their commits could block a copy (W4.20).
+    if !steps
+        .iter()
+        .any(|planned| matches!(planned.step, Step::WriteMarker { .. } | Step::RepairTables { .. }))
+    {
         steps.retain(|planned| planned.step != Step::AllowOwnWrites);
     }
     true

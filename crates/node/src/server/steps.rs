@@ -128,7 +128,8 @@ impl Server {
                 }
             }
             StepOutcome::SomeFailed(failed) => {
-                let text = format!("{step}: not set: {}", failed.join("; "));
+                let what = if matches!(step, Step::RepairTables { .. }) { "not repaired" } else { "not set" };
+                let text = format!("{step}: {what}: {}", failed.join("; "));
                 out.log_warning(text.clone());
                 text
             }
@@ -142,6 +143,9 @@ impl Server {
             out.log(EventKind::Step, message);
         }
         self.record_step_effect(cx, step, is_done);
+        if let Step::RepairTables { tables } = step {
+            self.accept_tables(cx, out, tables);
+        }
         match self.local.role {
             // The marker needs no check: the plan wrote it before this step, found it executed, or needs none yet (T1).
             DesiredRole::Primary { term, .. } if matches!(step, Step::Open) => {

@@ -4,6 +4,10 @@
 //! while the leader takes its snapshot, and then applies up to exactly that position. Restarting MariaDB's applier could
 //! delete relay logs (S3), so there the leader holds its commits while both snapshots are taken.
 
+mod locked;
+
+pub(crate) use locked::{serve_locked_checksum, verify_tables};
+
 use crate::io::Context;
 use std::path::PathBuf;
 use std::pin::pin;
@@ -61,6 +65,11 @@ pub(crate) async fn compare(context: &Context, order: CompareRequest) -> Result<
     let mut comparison = Comparison::default();
     let (tables, table_timeout) = match &order.tables {
         ComparedTables::Requested(tables) => (tables.clone(), REQUESTED_TABLE_TIMEOUT),
+        ComparedTables::Locked(tables) => {
+            let leader =
+                locked::Leader { id: &order.leader, cluster: order.cluster, patience: order.patience };
+            return Ok(locked::compare_tables(context, &leader, tables).await);
+        }
         ComparedTables::Rewound(dir) => {
             (rewound_tables(dir.clone(), &mut comparison).await?, LOCAL_TABLE_TIMEOUT)
         }
@@ -280,17 +289,26 @@ async fn write_all_checksums(
     writer: &mut StreamWriter,
 ) -> Result<(), HostError> {
     for table in tables.iter().take(COMPARED_TABLES_MAX) {
-        let mut checksum = pin!(checksums(snapshot, table, true, REQUESTED_TABLE_TIMEOUT));
-        let answer = loop {
-            match timeout(KEEP_ALIVE_INTERVAL, &mut checksum).await {
-                Ok(Ok(answer)) => break answer,
-                Ok(Err(error)) => break skipped(error.to_string()),
-                Err(_) => writer.send(Bytes::from_static(b"\n")).await.map_err(HostError::of)?,
-            }
-        };
-        send(writer, &answer).await?;
+        write_checksum(snapshot, table, writer).await?;
     }
     Ok(())
+}
+
+/// Sends the checksum of a table of any size.
+async fn write_checksum(
+    snapshot: &mut Snapshot,
+    table: &Table,
+    writer: &mut StreamWriter,
+) -> Result<(), HostError> {
+    let mut checksum = pin!(checksums(snapshot, table, true, REQUESTED_TABLE_TIMEOUT));
+    let answer = loop {
+        match timeout(KEEP_ALIVE_INTERVAL, &mut checksum).await {
+            Ok(Ok(answer)) => break answer,
+            Ok(Err(error)) => break skipped(error.to_string()),
+            Err(_) => writer.send(Bytes::from_static(b"\n")).await.map_err(HostError::of)?,
+        }
+    };
+    send(writer, &answer).await
 }
 
 async fn write_checksums(

@@ -98,3 +98,20 @@ fn s3_a_disk_failure_that_the_server_outlives_is_forgotten() {
     file.on_disk_recovered("/data");
     assert!(!lacks_rows_after_restart(&file, false));
 }
+
+#[test]
+fn s5_only_a_shutdown_of_the_last_observed_run_ends_the_doubt_about_tables() {
+    let restart = |file: &mut HistoryFile, start: &str, has_shut_down| {
+        file.begin_run(start.to_owned(), None, true);
+        assert!(file.table_doubt().is_some(), "before the log is read");
+        assert!(file.on_last_shutdown(start, has_shut_down));
+        file.current.history = observed_run().current.history;
+    };
+    let mut file = observed_run();
+    assert!(file.is_urgent(), "a power loss must not hide that the run was observed");
+    restart(&mut file, "2", true);
+    assert!(file.table_doubt().is_none());
+    restart(&mut file, "3", false);
+    restart(&mut file, "4", true);
+    assert!(file.table_doubt() == Some(TableDoubt::Crashed));
+}
