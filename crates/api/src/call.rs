@@ -238,6 +238,9 @@ pub enum Request {
         /// The recipient can also copy by stream, so the donor does not refuse where CLONE is not possible.
         #[serde(default)]
         streams: bool,
+        /// S5: the last acceptance of tables that the recipient knows. A donor that has missed it refuses.
+        #[serde(default)]
+        tables_accepted: u64,
     },
     /// Between agents: acquire or renew the leader's rebuild lock, which admits one node at a time.
     MayRebuild {
@@ -630,7 +633,7 @@ mod tests {
     #[test]
     fn an_older_agent_asks_for_facts_without_streams() {
         let old: Request = serde_json::from_str(r#"{"do":"donor_facts"}"#).expect("the old words");
-        assert_eq!(old, Request::DonorFacts { streams: false });
+        assert_eq!(old, Request::DonorFacts { streams: false, tables_accepted: 0 });
         let old: Request = serde_json::from_str(
             r#"{"do":"rebuild","from":null,"method":"clone","force":false,"throttle_mib_s":null,"dry_run":true}"#,
         )

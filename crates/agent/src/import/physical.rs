@@ -123,8 +123,13 @@ async fn of_founder(
     if founder.server.clone_may_deadlock || has_memory_tables(client, FACTS_TIMEOUT).await? {
         return Ok(None);
     }
-    let answer =
-        super::ask_agent(cx, &founder.id, Request::DonorFacts { streams: true }, DONOR_FACTS_TIMEOUT).await;
+    let answer = super::ask_agent(
+        cx,
+        &founder.id,
+        Request::DonorFacts { streams: true, tables_accepted: 0 },
+        DONOR_FACTS_TIMEOUT,
+    )
+    .await;
     let Ok(Response::Donor(offer)) = answer else { return Ok(None) };
     let tools = offer.tools.iter().map(|tool| BackupToolInfo {
         method: tool.method,

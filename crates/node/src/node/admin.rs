@@ -74,7 +74,7 @@ impl Node {
     }
 
     /// Describes this node to an agent that wants to copy its data.
-    pub(super) fn on_donor_facts(&mut self, streams: bool, caller: Caller) {
+    pub(super) fn on_donor_facts(&mut self, streams: bool, tables_accepted: u64, caller: Caller) {
         let Some(server) = self.server.observed() else {
             return self
                 .out
@@ -86,7 +86,7 @@ impl Node {
                 Reply::refused(why, "commit or roll back these XA branches there, or name another donor"),
             );
         }
-        if self.server.doubts_tables() {
+        if self.server.doubts_tables() || self.server.history.tables_accepted() < tables_accepted {
             let what = "its tables that are not crash-safe are not verified yet";
             return self
                 .out

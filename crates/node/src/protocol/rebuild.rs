@@ -62,6 +62,8 @@ pub struct CheckRequest {
     pub me: NodeId,
     /// The current leader.
     pub leader: Option<NodeId>,
+    /// S5: the leader's last acceptance of tables, which the donor must know too; 0 without a leader.
+    pub tables_accepted: u64,
     /// The other members that have data, and whether they are voters.
     pub others: Vec<(NodeId, bool)>,
     /// This node's site.

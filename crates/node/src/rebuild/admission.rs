@@ -39,7 +39,7 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Admiss
     let (best, answering) = find_donor(host, &mut request).await?;
     // A refused check is repeated every few seconds, so this comes before the donor measures its data.
     let space = check_disk(host, &request).await?;
-    let facts = donor_facts(host, &NodeId::new(best.id.clone())).await?;
+    let facts = donor_facts(host, &NodeId::new(best.id.clone()), request.tables_accepted).await?;
     let method = choose_method(host, &request.recipient, request.wanted, &best.id, &facts).await?;
     let needed = check_space(&space, &best.id, &facts)?;
     if !request.dry_run {
@@ -82,7 +82,7 @@ pub async fn preflight(
 ) -> Result<Option<(NodeId, CopyMethod)>, BlockedRepair> {
     for donor in donors {
         if status_of(host, donor).await.is_ok_and(|status| status.mysql.alive)
-            && let Ok(facts) = donor_facts(host, donor).await
+            && let Ok(facts) = donor_facts(host, donor, 0).await
         {
             let method = choose_method(host, recipient, None, donor.as_str(), &facts).await?;
             check_space(space, donor.as_str(), &facts)?;
@@ -263,8 +263,13 @@ async fn check_disk(host: &impl Host, request: &CheckRequest) -> Result<DiskSpac
     })
 }
 
-async fn donor_facts(host: &impl Host, donor: &NodeId) -> Result<DonorFacts, BlockedRepair> {
-    let mut facts = pin!(host.call(donor, Request::DonorFacts { streams: true }, FACTS_TIMEOUT));
+async fn donor_facts(
+    host: &impl Host,
+    donor: &NodeId,
+    tables_accepted: u64,
+) -> Result<DonorFacts, BlockedRepair> {
+    let request = Request::DonorFacts { streams: true, tables_accepted };
+    let mut facts = pin!(host.call(donor, request, FACTS_TIMEOUT));
     let mut loss = pin!(async {
         loop {
             host.sleep(DONOR_CHECK_INTERVAL).await;

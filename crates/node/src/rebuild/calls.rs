@@ -345,6 +345,7 @@ impl Rebuild {
             || cx.core.leader().filter(|_| self.missing_data.has_missing_data()).map(ToString::to_string);
         CheckRequest {
             leader: cx.core.leader().cloned(),
+            tables_accepted: cx.core.followed().map_or(0, |_| cx.server.history.tables_accepted()),
             is_voter: config.is_some_and(|config| config.is_voter(&me)),
             is_healthy: replicates_cleanly(cx),
             cannot_receive: self.cannot_receive(cx),
