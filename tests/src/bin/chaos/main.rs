@@ -14,6 +14,7 @@ mod report;
 mod restores;
 mod run;
 mod schedule;
+mod search_table;
 mod sites;
 mod tally;
 mod uptime;

@@ -199,7 +199,8 @@ impl Schedule {
         }
     }
 
-    /// Returns one round for each scenario, after a switchover and a pause of the primary's agent.
+    /// Returns one round for each scenario, after a switchover and a pause of the primary's agent. A shutdown is left out,
+    /// because it ends in a rebuild, which can take minutes under this workload.
     pub(crate) fn short_run(mut self) -> Vec<Round> {
         let pause: Kind = |node| Fault::Stop(node, FaultTarget::Agent);
         vec![
@@ -215,7 +216,6 @@ impl Schedule {
             self.round_of(Scenario::CrashWhileCutOff, Duration::from_secs(3)),
             self.round_of(Scenario::HostCrashWhileCutOff, Duration::from_secs(3)),
             self.round_of(Scenario::KillsWhileCutOff, Duration::from_secs(2)),
-            self.round_of(Scenario::ShutdownWhileCutOff, Duration::from_secs(2)),
             self.round_of(Scenario::CrashOfAll, Duration::from_secs(1)),
         ]
     }
@@ -386,7 +386,8 @@ mod tests {
                 Schedule::new(1, 3, |name| name == scenario.name()).take(20).filter(is_it).count(),
                 20
             );
-            assert!(Schedule::new(1, 3, |_| true).short_run().iter().any(is_it));
+            let is_short = Schedule::new(1, 3, |_| true).short_run().iter().any(is_it);
+            assert_eq!(is_short, scenario != Scenario::ShutdownWhileCutOff);
         }
     }
 

@@ -12,6 +12,7 @@ use crate::recovery::{self, Recovery, Timeline};
 use crate::repairs::Repairs;
 use crate::report::Report;
 use crate::schedule::{Round, Settle, destroys_data};
+use crate::search_table::SearchTable;
 use crate::sites::Sites;
 use crate::tally::Tally;
 use crate::uptime::{Period, Uptime};
@@ -80,6 +81,8 @@ pub(crate) async fn run(
         workload: Workload::start(cluster, seed).await?,
         switchovers: Vec::new(),
         lists: ListAppend::start(cluster, seed).await?,
+        search_table: None,
+        checks: 0,
         resumed: Instant::now(),
         watch: WriterWatch::start(cluster)?,
         sightings: Vec::new(),
@@ -114,6 +117,8 @@ struct Chaos<'a> {
     /// For each switchover without a fault, whether it moved the primary.
     switchovers: Vec<bool>,
     lists: ListAppend,
+    search_table: Option<SearchTable>,
+    checks: usize,
     /// The time since which the clients have been writing.
     resumed: Instant,
     watch: WriterWatch,
@@ -257,6 +262,9 @@ impl Chaos<'_> {
         self.resumed = Instant::now();
         self.workload.resume();
         self.lists.resume();
+        if self.checks % 2 == 1 {
+            self.search_table = Some(SearchTable::create(self.cluster, SERVES).await?);
+        }
         self.client = Inserter::start(self.cluster, self.options.clone()).await?;
         Ok(())
     }
@@ -356,6 +364,11 @@ impl Chaos<'_> {
 
     /// Compares what clients were told with what the servers hold, while nobody writes.
     async fn check(&mut self) -> Result<Verdict> {
+        self.checks += 1;
+        if let Some(table) = self.search_table.take() {
+            let summary = table.check_and_drop(self.cluster, WHOLE).await?;
+            self.say("check", &summary);
+        }
         let summary = self.workload.check(self.cluster, WHOLE).await?;
         self.say("check", &summary);
         let verdict = self.lists.check(self.cluster, WHOLE).await?;
