@@ -103,9 +103,7 @@ async fn add_standby_site(cluster: &Cluster) -> Result<()> {
 
     let report = STANDBY.run(DOCTOR).await?;
     ensure!(report.contains("server-ids") && !report.contains("server-variables"), "{report}");
-    STANDBY
-        .run("mysql --defaults-file=/etc/mysql/xenon-local.cnf -e 'SET GLOBAL group_concat_max_len = 77'")
-        .await?;
+    STANDBY.run("xenoncli mysql sysvar 'SET GLOBAL group_concat_max_len = 77'").await?;
     let report = STANDBY.run(DOCTOR).await?;
     ensure!(report.contains("'77' on db5"), "{report}");
     Ok(())

@@ -123,7 +123,7 @@ pub(crate) async fn replace_host(cluster: &mut Cluster) -> Result<()> {
     provision_like_the_others(cluster, new).await?;
     let primary = cluster.primary_host().await?;
     primary
-        .run(&format!("{LOCAL_CLIENT} -e 'SET GLOBAL max_sort_length = 555, GLOBAL max_connections = 333'"))
+        .run("xenoncli mysql sysvar 'SET GLOBAL max_sort_length = 555, GLOBAL max_connections = 333'")
         .await?;
     new.expect(&format!("{replace} --site west"), 1, "has no site; nothing was changed").await?;
     new.expect(without_flag, 1, "repeat the command with --replace db3:8801").await?;

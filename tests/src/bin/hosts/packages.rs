@@ -226,8 +226,7 @@ async fn check_a_new_series_first(cluster: &Cluster) -> Result<()> {
 async fn rotate_logs(cluster: &Cluster) -> Result<()> {
     let host = HOSTS[0];
     host.run("[[ -d /var/log/mysql ]] || install -d -o mysql -g adm /var/log/mysql").await?;
-    let enable = "SET GLOBAL slow_query_log_file = '/var/log/mysql/slow.log', GLOBAL slow_query_log = ON";
-    cluster.admin(0).await?.run(enable, SETTLES).await?;
+    host.run(crate::setup::ENABLE_SLOW_LOG).await?;
     let (rules, log) = match cluster.server {
         Server::Mysql => ("mysql-server", "/var/log/mysql/error.log"),
         Server::Mariadb => ("mariadb", "/var/log/mysql/slow.log"),

@@ -5,7 +5,6 @@ use crate::host::Host;
 use crate::server::{Release, Server};
 use anyhow::{Result, ensure};
 use futures_util::future::try_join_all;
-use xenon_testkit::Sql;
 use xenon_tests::STATEMENT_TIMEOUT;
 use xenon_tests::workload::Deployment;
 
@@ -137,6 +136,8 @@ async fn is_a_production_server(cluster: &Cluster) -> Result<()> {
     rotates_logs(cluster, DB2).await
 }
 
+pub(crate) const ENABLE_SLOW_LOG: &str = "xenoncli mysql sysvar \"SET GLOBAL slow_query_log_file = '/var/log/mysql/slow.log', GLOBAL slow_query_log = ON\"";
+
 /// The server must reopen its log, with the login that the package's rotation uses.
 pub(crate) async fn rotates_logs(cluster: &Cluster, host: Host) -> Result<()> {
     let rotate = match cluster.server {
@@ -145,16 +146,10 @@ pub(crate) async fn rotates_logs(cluster: &Cluster, host: Host) -> Result<()> {
             "mv /var/log/mysql/slow.log{,.1}; mysqladmin --defaults-file=/etc/mysql/xenon-local.cnf flush-logs"
         }
     };
-    let address = host.port(crate::cluster::MYSQL_PORT);
     host.run("rm -rf /var/log/mysql; install -d -o mysql -g mysql /var/log/mysql").await?;
-    let mut sql = Sql::connect_to(address, &cluster.administrator).await?;
-    sql.run(
-        "SET GLOBAL slow_query_log_file = '/var/log/mysql/slow.log', GLOBAL slow_query_log = ON",
-        STATEMENT_TIMEOUT,
-    )
-    .await?;
+    host.run(ENABLE_SLOW_LOG).await?;
     host.expect(&format!("{rotate}; ls /var/log/mysql | xargs"), 0, "slow.log slow.log.1").await?;
-    sql.run("SET GLOBAL slow_query_log = OFF", STATEMENT_TIMEOUT).await
+    host.run("xenoncli mysql sysvar 'SET GLOBAL slow_query_log = OFF'").await.map(drop)
 }
 
 pub(crate) async fn repeat() -> Result<()> {
@@ -171,6 +166,6 @@ async fn runs_with_a_shared_file() -> Result<()> {
     DB3.run(r#"grep -v '"endpoint":' /etc/xenon/xenon.json >shared.json"#).await?;
     DB3.expect("xenoncli -c shared.json -o json xenon ping", 0, "db3:8801").await?;
     DB3.expect(&format!("{others} xenon --check shared.json"), 1, "set server.endpoint").await?;
-    DB3.expect(&format!("{others} xenoncli -c shared.json primary"), 0, ":3306").await?;
+    DB3.expect(&format!("{others} xenoncli -c shared.json primary"), 0, ":6446").await?;
     DB3.expect(&format!("{others} xenoncli -c shared.json mysql start"), 2, "--on NODE").await.map(drop)
 }
