@@ -4,6 +4,7 @@
 //! server reports success to its clients. It counts those commits, so a counter that has not moved between a command and its
 //! reply is the proof. Otherwise the leader must vouch for everything that its server has logged.
 
+use crate::errors::{Obstacle, code_of};
 use crate::login::{self, Source};
 use crate::peers::Peers;
 use crate::routes::Target;
@@ -104,6 +105,10 @@ impl Watch {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn is_new(&self) -> bool {
+        self.known().read_at.is_none()
+    }
+
     pub(crate) fn has_baseline(&self) -> bool {
         self.known().read_at.is_some_and(|at| at.elapsed() < BASELINE_AGE_MAX)
     }
@@ -133,10 +138,10 @@ impl Watch {
 
     fn warn_once(&self, failure: &Failure) {
         if let Failure::Refused(error) = failure
-            && !failure.is_temporary()
+            && matches!(failure.obstacle(), None | Some(Obstacle::Full))
             && !std::mem::replace(&mut self.known().has_warned, true)
         {
-            let error = crate::errors::code_of(error);
+            let error = code_of(error);
             tracing::warn!(
                 error,
                 "the primary refuses the replication account, so the client port delays each commit until the leader has confirmed it"

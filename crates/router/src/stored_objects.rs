@@ -50,6 +50,8 @@ pub(crate) struct StoredObjects {
     takes_locks: AtomicBool,
     /// A view calls a routine that may change rows.
     has_writing_view: AtomicBool,
+    /// The last scan has found a MariaDB server whose user tables are all in InnoDB.
+    has_only_innodb: AtomicBool,
 }
 
 impl StoredObjects {
@@ -64,6 +66,10 @@ impl StoredObjects {
 
     pub(crate) fn have_writing_view(&self) -> bool {
         self.has_writing_view.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn have_only_innodb(&self) -> bool {
+        self.has_only_innodb.load(Ordering::Relaxed)
     }
 
     /// Waits a bounded time for a running scan.
@@ -90,12 +96,13 @@ impl StoredObjects {
                 .await
                 .unwrap_or_else(|elapsed| Err(std::io::Error::from(elapsed).into()))
                 .inspect_err(|error| tracing::debug!(?error, "cannot read the definitions of stored objects"))
-                .inspect(|objects| {
+                .inspect(|(objects, has_only_innodb)| {
+                    self.has_only_innodb.store(*has_only_innodb, Ordering::Relaxed);
                     let takes_locks = objects.iter().any(|object| object.definition.contains("get_lock"));
                     self.takes_locks.store(takes_locks, Ordering::Relaxed);
                     self.has_writing_view.store(has_writing_view(objects), Ordering::Relaxed);
                 })
-                .map(|objects| combined_use(&objects, known.unwrap_or_default()))
+                .map(|(objects, _)| combined_use(&objects, known.unwrap_or_default()))
                 .ok();
             self.scan.send_replace(Scan { used: used.or(known), wait_until: None });
             sleep(PAUSE_MIN + started.elapsed() * PAUSE_FACTOR).await;
@@ -117,7 +124,8 @@ struct Object {
     definition: String,
 }
 
-async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
+/// Also returns whether the server is MariaDB with only InnoDB tables.
+async fn read_objects(account: &AgentAccount) -> Result<(Vec<Object>, bool), Failure> {
     let selects = SOURCES.map(|(table, prefix, definition)| {
         format!(
             "SELECT '{table}', CAST({prefix}_schema AS BINARY), CAST({prefix}_name AS BINARY), CAST({definition} AS BINARY) \
@@ -140,8 +148,13 @@ async fn read_objects(account: &AgentAccount) -> Result<Vec<Object>, Failure> {
         let changes_session = changes_session(&definition, &settings);
         objects.push(Object { source: table, changes_session, schema, name, definition });
     }
+    let other_table = format!(
+        "SELECT 1 FROM information_schema.tables WHERE table_schema NOT IN ({SYSTEM_SCHEMAS}) AND engine <> 'InnoDB' LIMIT 1"
+    );
+    let has_only_innodb = server.greeting.behaviour().kill_releases_commits
+        && server.query(&other_table).await?.rows.is_empty();
     server.quit().await;
-    Ok(objects)
+    Ok((objects, has_only_innodb))
 }
 
 /// Reads a definition that `information_schema` hides. MySQL 8.0.20 shows it there only to the view's definer.

@@ -36,15 +36,15 @@ impl Session {
         }
         let context = &self.context;
         let Server { target, greeting, .. } = self.server.as_ref()?;
-        let is_needed = context.port == Port::Primary
-            && greeting.behaviour().kill_releases_commits
-            && self.may_commit(command.runs()?);
-        if !is_needed {
+        if context.port != Port::Primary || !greeting.behaviour().kill_releases_commits {
             return None;
         }
+        let statement = command.runs()?;
+        let may_commit = self.may_commit(statement);
         let peers = context.shared.options.peers.as_deref()?;
         let watch = context.shared.acknowledgements.of(target);
-        if !watch.has_baseline() {
+        // The first statement opens the counter's session, before pools have taken every connection of a new primary.
+        if watch.is_new() || may_commit && !watch.has_baseline() {
             let reading = async {
                 watch.read_after(Instant::now(), context.own_source(target), peers).await;
                 Ok(())
@@ -52,16 +52,25 @@ impl Session {
             // The caller finds the new routes.
             let _ = Box::pin(context.unless_replaced(target, reading)).await;
         }
+        if !may_commit {
+            return None;
+        }
+        // Sequences and tables without transactions are logged at once, also inside a transaction.
+        let is_transactional =
+            context.shared.stored_objects.have_only_innodb() && !statement.depends_on_first_run;
         Some(Unconfirmed {
             watch,
             sent_at: *self.first_write_at.get_or_insert_with(Instant::now),
-            needs_end_of_transaction: matches!(command.kind(), Some(Kind::Read | Kind::Write | Kind::Set)),
+            needs_end_of_transaction: is_transactional
+                && matches!(statement.kind, Kind::Read | Kind::Write | Kind::Set),
         })
     }
 
     fn may_commit(&self, statement: &Statement) -> bool {
         let views_write = self.context.shared.stored_objects.have_writing_view();
-        let may_write = statement.may_write() || views_write && statement.may_read_tables;
+        let may_write = statement.may_write()
+            || statement.depends_on_first_run
+            || views_write && statement.may_read_tables;
         let has_only_read = !views_write && self.recording.as_ref().is_some_and(|it| it.has_only_read());
         let has_writes = self.state.may_be_in_transaction() && !has_only_read;
         match statement.kind {

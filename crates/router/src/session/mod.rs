@@ -30,7 +30,7 @@ use crate::reason::PinReason;
 use crate::reply::{Shape, Summary};
 use crate::routes::Port;
 use crate::server::Server;
-use crate::sql::{Binlog, Kind, Statement, leftover};
+use crate::sql::{Binlog, Kind, leftover};
 use crate::state::{State, Transaction};
 use context::{Context, Interruption, Retry};
 use ending::End;
@@ -329,11 +329,10 @@ impl Session {
     /// Makes the last checks before a command is sent. Returns the answer if the port gives it in place of the server.
     async fn admit(&mut self, command: &mut Command) -> Result<Option<Vec<u8>>, End> {
         // A write depends on sql_log_bin, which a procedure may have changed.
-        let is_write = |it: &Statement| it.kind == Kind::Write || it.kind == Kind::Other && it.changes_data;
         let needs_settings = command.code == PREPARE
             || command.runs().is_some_and(|it| {
                 command.prepared.is_some() && it.reads == 0
-                    || is_write(it) && it.reads & leftover::DIAGNOSTICS == 0
+                    || it.may_write() && it.reads & leftover::DIAGNOSTICS == 0
             });
         if needs_settings && self.state.has_stale_settings() {
             let server = self.server.as_mut().ok_or(End::ServerLeft)?;

@@ -181,8 +181,9 @@ impl Statement {
 
     pub(crate) fn parse(text: &[u8], syntax: Syntax) -> Statement {
         let (mut statement, mut lexer, mut count) = (Statement::default(), Lexer::new(text, syntax), 0);
-        let mut defines_program = false;
+        let mut open_blocks = 0;
         while !lexer.rest.is_empty() {
+            let earlier_binlog = statement.binlog;
             let mut first = lexer.next_token();
             if first.is("set") && lexer.accept(&["statement"]) {
                 // MariaDB reports the variables of SET STATEMENT … FOR, although it restores them afterwards.
@@ -203,7 +204,11 @@ impl Statement {
                 statement.kind = statement.classify(first, lexer, text.len());
                 statement.may_define_program |=
                     count == 1 && first.is("create") && statement.effects.is_empty();
-                defines_program |= count == 1 && first.is_any(&["create", "alter"]) && names_program(lexer);
+                // The body of a stored program does not run now.
+                if open_blocks > 0 {
+                    statement.binlog = earlier_binlog;
+                }
+                open_blocks = blocks_after(open_blocks, first, lexer);
                 statement.scan(first, &mut lexer);
             }
         }
@@ -219,10 +224,6 @@ impl Statement {
         if is_ambiguous || statement.effects.len() >= EFFECTS_MAX {
             statement.kind = Kind::Compound;
             statement.effects = Statement::opaque().effects;
-        }
-        // The body does not run now.
-        if defines_program {
-            statement.binlog = Binlog::Kept;
         }
         let lock_calls = statement.effects.iter().filter(|effect| matches!(effect, Effect::GetLock(_)));
         statement.is_plain_commit &= statement.kind == Kind::Commit
@@ -440,6 +441,16 @@ fn is_plain_commit(mut rest: Lexer<'_>) -> bool {
         }
     }
     rest.peek() == Token::End
+}
+
+/// Returns how many blocks of a stored program are open after this part of a text. It may count too few.
+fn blocks_after(open: usize, first: Token<'_>, rest: Lexer<'_>) -> usize {
+    if first.is("end") {
+        let ends_block = !rest.peek().is_any(&["if", "case", "loop", "while", "repeat", "for"]);
+        return open.saturating_sub(usize::from(ends_block));
+    }
+    let is_in_program = open > 0 || first.is_any(&["create", "alter"]) && names_program(rest);
+    open + usize::from(is_in_program && (first.is("begin") || rest.has(&["begin"])))
 }
 
 /// Returns whether a CREATE or ALTER concerns a stored program.

@@ -93,6 +93,8 @@ fn released_commit_gets_no_ok(fixture: &mut Fixture<'_>) {
         (&[], "CREATE TABLE created (i INT)"),
         (&[], "SET PASSWORD = PASSWORD('for-tests')"),
         (&[], "SET @one = put_one()"),
+        (&["CREATE SEQUENCE s NOCACHE"], "SELECT NEXT VALUE FOR s"),
+        (&["BEGIN"], "INSERT INTO plain VALUES (1)"),
         (&["BEGIN", INSERT], "COMMIT"),
         (&["BEGIN", INSERT], "BEGIN"),
         (&["SET autocommit = 0", INSERT], "SET autocommit = 1"),

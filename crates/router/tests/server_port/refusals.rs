@@ -28,6 +28,8 @@ fn unlogged_writes_are_refused(fixture: &mut Fixture<'_>) {
         ("SET @off = 0|SET sql_log_bin = @off", "SELECT put_one()"),
         ("CALL unlog()", "INSERT INTO t (v) VALUES (LAST_INSERT_ID())"),
         ("CALL unlog()", "CREATE TABLE u (i INT)"),
+        ("CALL unlog()", "CALL put()"),
+        ("DO 1", "CREATE PROCEDURE p() BEGIN DO 1; END; SET sql_log_bin = 0; INSERT INTO t () VALUES ()"),
     ];
     if fixture.is_mariadb() {
         cases.push((
