@@ -15,6 +15,8 @@ use crate::rules::Rule;
 
 /// Heartbeat rounds (ten seconds) between notices to lost members. A member that returns also asks by itself.
 const ROUNDS_BETWEEN_NOTICES: u64 = 50;
+/// A config remembers the terms that this many earlier forced elections have given up.
+const EARLIER_ELECTIONS_MAX: usize = 15;
 
 impl Election {
     /// Removes the `lost` members, makes the `blank` voters learners (S4), and campaigns. `term` must exceed any term
@@ -100,7 +102,11 @@ impl Election {
             next.repaired_in().is_some() && self.record.possible_loss.as_ref().is_some_and(|loss| loss.rows);
         let repaired = (repair || differs || self.may_repair_data()).then(|| self.id.clone());
         let earlier_repair = next.repaired_in().filter(|_| repaired.is_none());
-        next.forced = Some(Forced { term: self.record.term, lost, repaired, earlier_repair });
+        let mut given_up = next.given_up_terms();
+        given_up.drain(..given_up.len().saturating_sub(EARLIER_ELECTIONS_MAX));
+        let marker = self.position_hint().map_or(0, |position| position.marker);
+        given_up.push(marker..self.record.term);
+        next.forced = Some(Forced { term: self.record.term, lost, repaired, earlier_repair, given_up });
         let count = next.members.len();
         out.note(Note::Config { what: format!("{why}: {count} member(s) are left (config {})", next.id) });
         for id in next.members.keys().filter(|id| **id != self.id) {

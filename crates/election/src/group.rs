@@ -7,6 +7,7 @@ use crate::term_start::TermStart;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 use xenon_gtid::Uuid;
 
 /// A member's voting status.
@@ -134,6 +135,10 @@ pub struct Forced {
     /// The term of the last forced config with a repair, if this one has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_repair: Option<Term>,
+    /// W3: the terms whose acknowledged commits may be lost, for each of the last forced configs. A range begins with the
+    /// chosen node's marker, and ends before the forced term.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub given_up: Vec<Range<Term>>,
 }
 
 /// The member list with its order and the cluster that it belongs to.
@@ -286,6 +291,16 @@ impl GroupConfig {
     /// C6: returns the term of the last forced election.
     pub fn forced_in(&self) -> Option<Term> {
         self.forced.as_ref().map(|forced| forced.term)
+    }
+
+    /// W3: returns the terms whose acknowledged commits an operator may have given up. A config that 0.4.0 has forced
+    /// names none, so all earlier terms count.
+    pub fn given_up_terms(&self) -> Vec<Range<Term>> {
+        match &self.forced {
+            Some(forced) if forced.given_up.is_empty() => Vec::from_iter(Some(0..forced.term)),
+            Some(forced) => forced.given_up.clone(),
+            None => Vec::new(),
+        }
     }
 
     /// C6: returns the nodes that were declared lost and have not been added again.

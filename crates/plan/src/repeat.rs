@@ -4,6 +4,7 @@
 //! that client or its port (L9) may have sent the work again, and a repetition would double it.
 
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 use xenon_gtid::{Gtid, GtidSet, Uuid, mariadb};
 
 /// The node's knowledge of how the cluster came to lack some of its transactions.
@@ -11,10 +12,8 @@ use xenon_gtid::{Gtid, GtidSet, Uuid, mariadb};
 pub struct Circumstances {
     /// The UUID of the cluster's markers.
     pub markers: Uuid,
-    /// The cluster's transactions.
-    pub history: GtidSet,
-    /// The term of the last forced config.
-    pub forced_in: Option<u64>,
+    /// The terms whose successor an operator has forced (C6, G4).
+    pub given_up_terms: Vec<Range<u64>>,
     /// A backup has replaced the data while no other node led.
     pub is_restored: bool,
     /// The commits that waited for a replica when this server last died as the primary.
@@ -26,7 +25,7 @@ impl Circumstances {
     pub fn evidence(&self, preceding: &GtidSet) -> Evidence {
         let term = last_term(preceding, &self.markers);
         Evidence {
-            is_given_up: self.is_restored || was_given_up(term, self.forced_in, &self.history, &self.markers),
+            is_given_up: self.is_restored || self.given_up_terms.iter().any(|terms| terms.contains(&term)),
             unacknowledged: self.unacknowledged.clone(),
         }
     }
@@ -64,24 +63,6 @@ impl Evidence {
     }
 }
 
-/// Returns whether the leader after `term` was forced (C6, G4). `history` has the cluster's transactions, and `markers`
-/// is its UUID. An ordinary leader in between has already dropped what the history lacks of `term`.
-pub fn was_given_up(term: u64, forced_in: Option<u64>, history: &GtidSet, markers: &Uuid) -> bool {
-    let Some(forced_in) = forced_in.filter(|forced_in| *forced_in > term) else { return false };
-    let is_between = |led: u64| term < led && led < forced_in;
-    // The markers of a MariaDB set cover all earlier terms, so only each server's last term is known to have had a leader.
-    let has_ordinary_leader = match mariadb::last_term(history) {
-        Some(_) => {
-            history.uuids().filter_map(|uuid| mariadb::last_term(&history.only_uuid(&uuid))).any(is_between)
-        }
-        None => history
-            .only_uuid(markers)
-            .intervals()
-            .any(|led| is_between(led.first.max(term + 1).min(led.last))),
-    };
-    !has_ordinary_leader
-}
-
 /// Returns the term of the last marker in a server's transactions.
 fn last_term(logged: &GtidSet, markers: &Uuid) -> u64 {
     mariadb::last_term(logged).or(logged.last_number(markers)).unwrap_or(0)
@@ -108,19 +89,18 @@ mod tests {
 
     #[test]
     fn w3_only_a_forced_successor_gives_commits_up() {
-        let table: [(&str, Option<u64>, &[u64], bool); 6] = [
-            ("an ordinary failover", None, &[3, 4], false),
-            ("an earlier forced election", Some(3), &[3, 4], false),
-            ("a forced election", Some(4), &[3, 4], true),
-            ("failed elections, and then a forced one", Some(9), &[2, 3, 9, 10], true),
-            ("an ordinary failover, and then a forced election", Some(9), &[3, 5, 9], false),
-            ("the same in consecutive terms", Some(5), &[3, 4, 5], false),
-        ];
-        for (case, forced_in, terms, expected) in table {
-            for is_mariadb in [false, true] {
-                assert_eq!(last_term(&history(&[2, 3], is_mariadb), &MARKERS), 3);
-                let history = history(terms, is_mariadb);
-                assert_eq!(was_given_up(3, forced_in, &history, &MARKERS), expected, "{case}: {history}");
+        for is_mariadb in [false, true] {
+            let circumstances = Circumstances {
+                markers: MARKERS,
+                given_up_terms: vec![3..9, 12..20],
+                ..Circumstances::default()
+            };
+            for (term, expected) in [(2, false), (3, true), (8, true), (9, false), (12, true), (20, false)] {
+                assert_eq!(
+                    circumstances.evidence(&history(&[1, term], is_mariadb)).is_given_up,
+                    expected,
+                    "term {term}"
+                );
             }
         }
     }

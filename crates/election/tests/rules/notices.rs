@@ -6,7 +6,7 @@ use xenon_election::*;
 /// The config with which n1 goes on alone.
 fn forced() -> GroupConfig {
     let lost = [id("n2"), id("n3")].into();
-    let forced = Forced { term: 1000, lost, repaired: None, earlier_repair: None };
+    let forced = Forced { term: 1000, lost, repaired: None, earlier_repair: None, given_up: Vec::new() };
     GroupConfig { forced: Some(forced), ..config(1000, 5, "n1") }
 }
 

@@ -7,7 +7,13 @@ use xenon_gtid::Uuid;
 #[test]
 fn l9_decides_earlier_terms_of_the_same_history() {
     let mut forced = config(1, 1, "n1 n2 n3");
-    forced.forced = Some(Forced { term: 5, lost: Default::default(), repaired: None, earlier_repair: None });
+    forced.forced = Some(Forced {
+        term: 5,
+        lost: Default::default(),
+        repaired: None,
+        earlier_repair: None,
+        given_up: Vec::new(),
+    });
     let cluster = forced.cluster;
     let history = Node::leader(7, forced, "n1:1").core.final_history().unwrap();
     let decides = |term| history.decides(cluster, term);

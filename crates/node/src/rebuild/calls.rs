@@ -419,8 +419,7 @@ impl Rebuild {
         };
         let circumstances = Circumstances {
             markers: cx.core.cluster().unwrap_or_default(),
-            history: cx.core.followed().map_or(&known, |(_, leader)| &leader.received).clone(),
-            forced_in: cx.core.config().and_then(|config| config.forced_in()),
+            given_up_terms: cx.core.config().map(|config| config.given_up_terms()).unwrap_or_default(),
             is_restored: journal.backup.is_some() && cx.core.followed().is_none(),
             unacknowledged: cx.server.history.unacknowledged().clone(),
         };

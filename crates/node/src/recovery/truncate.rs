@@ -10,7 +10,7 @@ use xenon_election::{Event, Replaced};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::LogPaths;
 use xenon_plan::observation::ServerState;
-use xenon_plan::repeat::{Evidence, was_given_up};
+use xenon_plan::repeat::Evidence;
 use xenon_plan::rewind::HINT;
 
 /// The limit on attempts after disk errors.
@@ -205,6 +205,5 @@ impl Recovery {
 /// Returns whether the dead primary's successor was forced, so that its tail may have acknowledged commits.
 pub(super) fn is_given_up(cx: &Context) -> bool {
     let (Some(term), Some(config)) = (cx.server.history.primary_in(), cx.core.config()) else { return false };
-    let history = cx.core.followed().map(|(_, leader)| leader.received.clone()).unwrap_or_default();
-    was_given_up(term, config.forced_in(), &history, &config.cluster)
+    config.given_up_terms().iter().any(|terms| terms.contains(&term))
 }
