@@ -255,6 +255,17 @@ impl Snapshot {
         Ok(!self.link.query(SUMMING, sql, until).await?.concat().is_empty())
     }
 
+    async fn is_archive(&mut self, table: &Table, until: Instant) -> Result<bool, SqlError> {
+        if self.kind != Kind::Lock {
+            return Ok(false);
+        }
+        let sql = format!(
+            "SELECT 1 FROM information_schema.TABLES WHERE {} AND ENGINE = 'ARCHIVE'",
+            is_table(table)
+        );
+        Ok(!self.link.query(SUMMING, sql, until).await?.concat().is_empty())
+    }
+
     /// Returns a checksum of all rows, or `None` if the table is missing.
     ///
     /// # Errors
@@ -264,8 +275,9 @@ impl Snapshot {
             return Ok(None);
         }
         let until = until(deadline);
-        // For such a table, `CHECKSUM TABLE` returns another number each time (seen on MySQL 9.7).
-        if !self.has_multi_valued_index(table, until).await? {
+        // With such an index, `CHECKSUM TABLE` returns another number each time. For an ARCHIVE table that nobody has read
+        // yet, it returns 0 (both seen on MySQL 9.7).
+        if !self.has_multi_valued_index(table, until).await? && !self.is_archive(table, until).await? {
             return self.checksum_table(table, until).await;
         }
         let values = self.stored_values(table, "TRUE", until).await?;

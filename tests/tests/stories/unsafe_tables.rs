@@ -76,6 +76,16 @@ async fn harmless_crash_needs_no_rebuild(story: &Story, replica: usize) -> Resul
     verified(story).await.map(drop)
 }
 
+/// ARCHIVE keeps new rows in memory until somebody reads the table.
+async fn crash_loses_no_archive_row(story: &Story, primary: usize, replica: usize) -> Result<()> {
+    story.run_on(primary, "INSERT INTO one.third VALUES (50)").await?;
+    story.cluster.wait_for_replication(primary, HEALS).await?;
+    story.cluster.mysqld(replica)?.signal(Signal::KILL)?;
+    story.rebuilt(replica, REBUILT).await?;
+    verified(story).await?;
+    story.wait_for_count(replica, "one.third", ROWS + 1).await.map(drop)
+}
+
 async fn all_hosts_end_with_usable_equal_tables(story: &Story, flavor: Flavor, primary: usize) -> Result<()> {
     create(story, primary, flavor, "every").await?;
     // This replica has rows that the next primary may lack. Its agent cannot know that they are intact.
@@ -113,6 +123,9 @@ async fn no_node_keeps_tables_that_lost_rows(flavor: Flavor) -> Result<()> {
     story.cluster.sync_disks()?;
     replica_gets_its_rows_back(&story, flavor, primary).await?;
     harmless_crash_needs_no_rebuild(&story, (primary + 2) % 3).await?;
+    if flavor == Flavor::MySql {
+        crash_loses_no_archive_row(&story, primary, (primary + 2) % 3).await?;
+    }
     all_hosts_end_with_usable_equal_tables(&story, flavor, primary).await?;
     story.end(2, Vec::new()).await.map(drop)
 }

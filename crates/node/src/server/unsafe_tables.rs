@@ -44,6 +44,8 @@ pub(super) struct TableWatch {
     leads_since: Option<Instant>,
     /// A leader has accepted its tables during a rebuild of this node, whose copy may have the earlier ones.
     is_copy_outdated: bool,
+    /// The leader has accepted its tables, and is not open yet. Its marker may wait for a rebuild of this node.
+    is_acceptance_pending: bool,
 }
 
 #[derive(Default)]
@@ -60,6 +62,7 @@ impl TableWatch {
         *self = TableWatch {
             round: self.round + 1,
             is_copy_outdated: self.is_copy_outdated,
+            is_acceptance_pending: self.is_acceptance_pending,
             ..TableWatch::default()
         };
     }
@@ -109,6 +112,7 @@ impl Server {
     /// W4.4: returns whether a rebuild must keep the old data.
     pub(crate) fn may_have_rows_that_primary_lost(&self) -> bool {
         self.history.table_doubt() == Some(TableDoubt::LeaderCrashed)
+            || self.table_watch.is_acceptance_pending
     }
 
     /// Keeps a leader from handing over to this node. Without a leader it may campaign, because all nodes may have crashed.
@@ -254,7 +258,11 @@ impl Server {
         let own = self.history.tables_accepted();
         // A leader that has not opened may still be replaced by this node, whose tables are then the better ones.
         let counts = accepted < own || accepted > own && info.open;
-        if *leader == envelope.from && counts {
+        if *leader != envelope.from {
+            return;
+        }
+        self.table_watch.is_acceptance_pending = accepted > own && !info.open;
+        if counts {
             self.history.set_tables_accepted(accepted);
             self.table_watch.is_copy_outdated |= is_rebuilding;
             self.history.set_table_doubt(Some(TableDoubt::LeaderCrashed));
