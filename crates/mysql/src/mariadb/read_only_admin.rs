@@ -49,7 +49,7 @@ impl MysqlClient {
                  SELECT Host, JSON_VALUE(Priv, '$.default_role') FROM mysql.global_priv \
                    WHERE User = {user} AND Host <> '' AND JSON_VALUE(Priv, '$.default_role') <> ''; \
                  SELECT User, Role FROM mysql.roles_mapping WHERE Host = ''; \
-                 SELECT 1 FROM mysql.proc WHERE type = 'PROCEDURE' AND security_type = 'DEFINER' AND {is_agent} \
+                 SELECT 1 FROM mysql.proc WHERE type IN ('PROCEDURE', 'PACKAGE BODY') AND security_type = 'DEFINER' AND {is_agent} \
                    UNION SELECT 1 FROM mysql.event WHERE {is_agent}",
                 passes_read_only(dialect)
             )
