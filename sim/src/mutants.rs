@@ -73,7 +73,7 @@ pub(crate) enum Mutant {
 
 impl Mutant {
     /// All mutants except [`Mutant::FourthVoter`], which also disables an election rule.
-    pub(crate) const ALL: [Mutant; 30] = [
+    pub(crate) const ALL: [Mutant; 31] = [
         Mutant::SemiSyncOffBeforeTheDrain,
         Mutant::NoIdleReaders,
         Mutant::OpenBeforeTheMarker,

@@ -5,6 +5,7 @@ use xenon_plan::health::Verdict;
 use xenon_plan::observation::{SemiSyncSource, ServerState};
 use xenon_plan::{DesiredRole, IdleReaders, Seen, Step};
 
+#[cfg(test)]
 fn source_of(server: &mut ServerState) -> &mut SemiSyncSource {
     server.semi_sync_source.as_mut().unwrap()
 }

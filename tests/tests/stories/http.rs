@@ -100,7 +100,7 @@ async fn serves_api_and_haproxy_checks_through_failovers() -> Result<()> {
     let fault = strike(cluster.mysqld(now)?, Signal::KILL)?;
     story.wait_for_recovery(fault, HEALS).await?;
     if let (Some(haproxy), Some(session)) = (&haproxy, session) {
-        session.is_answered(Duration::from_secs(10)).await?;
+        session.wait_for_answer(Duration::from_secs(10)).await?;
         haproxy.serves(cluster, HEALS).await?;
     }
     drop(haproxy);
@@ -228,7 +228,7 @@ async fn hang(story: &Story, haproxy: Option<&Haproxy>, leader: usize) -> Result
     assert_ne!(now, leader);
     if let (Some(haproxy), Some(session)) = (haproxy, session) {
         // Its server would never say a word again.
-        session.is_answered(Duration::from_secs(10)).await?;
+        session.wait_for_answer(Duration::from_secs(10)).await?;
         haproxy.serves(cluster, HEALS).await?;
     }
     // Its agent may have ended it already.

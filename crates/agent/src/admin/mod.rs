@@ -91,7 +91,9 @@ impl Admin {
                 Request::Stacks { tool, may_stop } => {
                     stacks::dump_stacks(&context, &stacks, &known, tool, may_stop).await
                 }
-                Request::Doctor { peers } => doctor::check_up(context, &check_ups, host, peers, known).await,
+                Request::Doctor { peers } => {
+                    Box::pin(doctor::check_up(context, &check_ups, host, peers, known)).await
+                }
                 Request::UpgradeFacts => {
                     let pid = known.status.mysqld.pid.and_then(|pid| i32::try_from(pid).ok());
                     match Box::pin(crate::io::installation::facts(&context, pid)).await {

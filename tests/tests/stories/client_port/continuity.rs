@@ -211,13 +211,13 @@ impl Held {
         Ok(timeout(REBUILT, self.0).await.context("the COMMIT has no answer")??)
     }
 
-    pub(super) async fn is_committed(self) -> Result<()> {
+    pub(super) async fn wait_for_ok(self) -> Result<()> {
         self.result().await?
     }
 
     /// Checks that the COMMIT succeeds, and that the counter then has this value. Returns the primary.
     pub(crate) async fn succeeds(self, cluster: &LocalCluster, count: u32) -> Result<usize> {
-        self.is_committed().await?;
+        self.wait_for_ok().await?;
         let primary = cluster.wait_all_following(cluster.nodes().len() - 1, HEALS).await?.value;
         let stored: u32 =
             cluster.admin(primary).await?.row("SELECT n FROM app.counters WHERE client = 0", HEALS).await?;

@@ -27,7 +27,7 @@ pub(super) async fn repeats_only_what_a_client_has_lost(
     let is_replaced = async || cluster.followed_by(1).await.filter(|next| *next != old);
     let primary = cluster.wait_until(HEALS, "the others have a primary", is_replaced).await?.value;
     cluster.heal(cut).await?;
-    held.is_committed().await?;
+    held.wait_for_ok().await?;
     story
         .wait_for_status(old, "it is INVALID", |it| it.state == NodeState::Invalid && it.mysql.alive)
         .await?;

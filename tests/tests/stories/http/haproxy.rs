@@ -101,7 +101,7 @@ impl Session {
     }
 
     /// Its next statement succeeds or fails, instead of waiting for a server that will never answer.
-    pub(crate) async fn is_answered(mut self, bound: Duration) -> Result<()> {
+    pub(crate) async fn wait_for_answer(mut self, bound: Duration) -> Result<()> {
         tokio::time::timeout(bound, self.writes()).await.map(drop).context("the old session hangs")
     }
 }

@@ -131,7 +131,7 @@ async fn s2_damage_that_no_crash_leaves_stops_the_agent() {
         harm(dir.path());
         let error = reopen(dir.path()).expect_err(what);
         assert!(matches!(error, StoreError::Damaged { .. }), "{what}: {error}");
-        assert!(error.to_string().contains("must not start as if it had never voted"), "{error}");
+        assert!(error.to_string().contains("Do not restore an older copy"), "{error}");
     }
 }
 
