@@ -79,9 +79,10 @@ async fn switch_over(story: &Story, primary: usize, target: usize) -> Result<()>
     cluster.wait_until(HEALS, "the other nodes follow the target", is_followed).await.map(drop)
 }
 
-/// On MariaDB, the privileges of the procedure's definer would let it write on a replica despite `read_only`.
+/// On MariaDB, the privileges of the procedure's definer would let it write on a replica despite `read_only`. The session's
+/// mode refuses that at once, and `read_only` does once the agent has revoked the privilege.
 async fn expect_read_ports_to_refuse_the_procedure(story: &Story) -> Result<()> {
-    const READ_ONLY_TRANSACTION: u16 = 1792;
+    const REFUSALS: [u16; 2] = [1792, 1290];
     for node in 0..3 {
         story.wait_for_count(node, "information_schema.ROUTINES WHERE ROUTINE_NAME = 'put'", 1).await?;
     }
@@ -90,7 +91,7 @@ async fn expect_read_ports_to_refuse_the_procedure(story: &Story) -> Result<()> 
         let mut conn = timeout(STATEMENT_TIMEOUT, Conn::new(options)).await??;
         let called = timeout(STATEMENT_TIMEOUT, conn.query_drop("CALL app.put(0)")).await?;
         ensure!(
-            matches!(&called, Err(mysql_async::Error::Server(error)) if error.code == READ_ONLY_TRANSACTION),
+            matches!(&called, Err(mysql_async::Error::Server(error)) if REFUSALS.contains(&error.code)),
             "the read port of node{} answered {called:?}",
             node + 1
         );

@@ -49,7 +49,7 @@ fn w3_each_forced_config_names_the_terms_that_it_gives_up() {
     let mut node = Node::start("n1", record(5, None, Some(seven())), "M:1-5");
     force(&mut node, "n4 n5 n6 n7");
     let first = node.core.record().config.clone().unwrap();
-    let mut node = Node::start("n1", record(1500, None, Some(first)), "M:1-5:1001");
+    let mut node = Node::start("n1", record(1500, None, Some(first)), "M:1-5,M:1001");
     force(&mut node, "n2 n3");
     assert_eq!(node.core.record().config.as_ref().unwrap().given_up_terms(), [5..1000, 1001..1501]);
 }
