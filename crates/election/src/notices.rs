@@ -38,7 +38,7 @@ impl fmt::Debug for Token {
     }
 }
 
-/// What a lost node has to be told.
+/// The notice that a lost node must receive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
     /// A token that the lost node has granted.

@@ -14,7 +14,7 @@ use crate::{Control, MysqlClient};
 const CHECKING: &str = "checking a table";
 const REPAIRING: &str = "repairing a table";
 
-/// What the server finds in a table.
+/// The result of checking a table.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Condition {
     Sound,

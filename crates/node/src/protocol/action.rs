@@ -200,7 +200,7 @@ pub enum Action {
         old: Uuid,
         /// I4: the `server_uuid` that it gets.
         new: Uuid,
-        /// What is known about the clients of its commits.
+        /// The evidence of whether the clients of the tail's commits heard OK.
         evidence: Box<xenon_plan::repeat::Evidence>,
     },
     /// W1: cut the quarantined tail off the binary log.
@@ -413,7 +413,7 @@ pub enum ServedStream {
     },
     /// S5: the checksum of a table, under a lock.
     LockedChecksum {
-        /// Its schema and name.
+        /// The table's schema and name.
         table: (String, String),
         /// How long the lock waits for the requesting node.
         hold: Duration,

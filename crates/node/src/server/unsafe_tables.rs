@@ -95,7 +95,7 @@ impl TableWatch {
     }
 }
 
-/// What the rest of the node asks.
+/// The questions of the other components.
 impl Server {
     pub(crate) fn doubts_tables(&self) -> bool {
         self.history.table_doubt().is_some()

@@ -11,7 +11,7 @@ use xenon_plan::xa::LoggedDecision;
 /// How long a decision holds back the automatic rebuild.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// What the leader had says nothing about its branches after this time.
+/// An older position of the leader proves nothing about its XA branches.
 const CHECKPOINT_AGE_MAX: Duration = Duration::from_secs(3);
 /// Further decisions remain errant.
 const PENDING_MAX: usize = 1_000;
@@ -21,7 +21,7 @@ const PENDING_MAX: usize = 1_000;
 pub(crate) struct XaDecisions {
     /// Each decision, with the time when it was found.
     pending: BTreeMap<LoggedDecision, Instant>,
-    /// What the leader had, and when.
+    /// The leader's position, and the time at which it was noted.
     checkpoint: Option<(GtidSet, Instant)>,
     retry_at: Option<Instant>,
 }
