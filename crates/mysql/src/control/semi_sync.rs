@@ -93,6 +93,10 @@ impl Control {
             u8::from(!only_while_connected)
         );
         let until = until(deadline);
+        if dialect.is_mariadb() {
+            // No replica that has such a GTID would acknowledge it.
+            self.mariadb_log_omitted(what, until).await?;
+        }
         let sets = self.set_semi_sync(what, &assignments, until).await?;
         let was_off = sets.last().and_then(|rows| text(rows.first()?, 0)).as_deref() == Some("0");
         // Freshly enabled semi-sync is always active. Skipping the check saves the promotion a millisecond.

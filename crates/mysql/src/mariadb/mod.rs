@@ -22,6 +22,7 @@ pub(crate) mod locks;
 pub(crate) mod log_readers;
 mod observe;
 pub(crate) mod offline;
+mod omitted;
 mod position_table;
 mod read_only_admin;
 mod relay_logs;

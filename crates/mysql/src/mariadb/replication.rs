@@ -283,6 +283,8 @@ impl Control {
         if !state.unapplied().is_empty() {
             return Err(SqlError::unsupported(&what, LEFT));
         }
+        self.mariadb_log_omitted(&what, until).await?;
+        let link = self.link()?;
         let position = Position::of(&what, link.query(&what, Position::SQL, until).await?.first())?;
         // A former primary's gtid_slave_pos is empty or stale. A replica's is current, so its readers may keep waiting.
         let start = position.until(replication.is_some());

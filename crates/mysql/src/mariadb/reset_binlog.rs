@@ -142,7 +142,7 @@ fn ends_with_local_write(kept: &GtidSet, position: &Applied, forgotten: &GtidSet
 }
 
 /// Makes readers reconnect, so that the server checks their positions against the new log.
-async fn disconnect_log_readers(
+pub(super) async fn disconnect_log_readers(
     link: &mut Link,
     spared_user: Option<&str>,
     what: &str,

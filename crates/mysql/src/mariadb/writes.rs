@@ -16,20 +16,6 @@ use crate::observe;
 pub(crate) const NO_OP_PREFIX: &str = "DROP VIEW IF EXISTS mysql.`xenon ";
 
 impl Control {
-    /// Logs a no-op for the last applied GTID if it is missing. MariaDB omits a transaction whose rows were all skipped.
-    pub(crate) async fn mariadb_log_skipped(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
-        let mut link = self.mysql_client.open(crate::link::Purpose::Changing, until).await?;
-        let position = Position::of(what, link.query(what, Position::SQL, until).await?.first())?;
-        for last in last_of_domains(&position.from_source.subtract(&position.logged)) {
-            let gtid = format!(
-                "gtid_domain_id = {}, server_id = {}, gtid_seq_no = {}",
-                last.domain, last.server_id, last.number
-            );
-            link.run(what, format!("SET SESSION {gtid}; {NO_OP_PREFIX}repair`"), until).await?;
-        }
-        Ok(())
-    }
-
     /// Writes the first transaction of a term, whose number is the term's (L3), and returns when it is acknowledged.
     ///
     /// An empty transaction leaves nothing in MariaDB's binlog. This statement does, and changes nothing.

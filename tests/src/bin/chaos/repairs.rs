@@ -109,10 +109,12 @@ impl Repairs {
 
     /// Fails if other rebuilds have kept their old data, which leaves work for an operator. No rebuild may be running.
     pub(crate) fn check_kept_data(&self, cluster: &LocalCluster) -> Result<()> {
+        let acceptances = count_acceptances(cluster)?;
         for (index, node) in cluster.nodes().iter().enumerate() {
+            let allowed = usize::from(self.keepers.contains(&index)) + acceptances;
             let kept = self.without_those_of_failed_disks(kept_data(node));
             ensure!(
-                kept.len() <= usize::from(self.keepers.contains(&index)),
+                kept.len() <= allowed,
                 "{} has kept old data that no reset, rollback or failed disk explains; its log says why: {kept:?}",
                 node.name
             );
@@ -120,7 +122,7 @@ impl Repairs {
             let logs = node.binlog().map(|dir| kept_in(&dir)).unwrap_or_default();
             let logs = self.without_those_of_failed_disks(logs);
             ensure!(
-                logs.is_empty() || self.keepers.contains(&index),
+                logs.is_empty() || allowed > 0,
                 "{} has kept old logs that no reset, rollback or failed disk explains; its log says why: {logs:?}",
                 node.name
             );
@@ -139,6 +141,16 @@ impl Repairs {
         );
         lines
     }
+}
+
+/// Counts the leaders that have accepted their own MyISAM tables after a crash. A node that differs keeps its data (S5.7).
+fn count_acceptances(cluster: &LocalCluster) -> Result<usize> {
+    let mut count = 0;
+    for node in cluster.nodes() {
+        let log = fs::read(node.agent_log())?;
+        count += String::from_utf8_lossy(&log).matches("leads after a crash, and these tables").count();
+    }
+    Ok(count)
 }
 
 /// Returns the old data directories that a node's rebuilds have kept.

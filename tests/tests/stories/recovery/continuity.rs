@@ -3,10 +3,10 @@
 use super::mariadb_options;
 use super::shop::Shop;
 use anyhow::{Context, Result, ensure};
-use xenon_api::{ArchiveCause, ArchiveStatus, NodeStatus};
+use xenon_api::{ArchiveCause, ArchiveStatus, JobKind, NodeStatus};
 use xenon_testkit::{Flavor, LocalCluster, Minio};
 use xenon_tests::archive::{self, Catalog, Store};
-use xenon_tests::{HEALS, REBUILT, Story, options_of, wait_for_success};
+use xenon_tests::{HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options_of, wait_for_success};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_continues_after_a_rebuild_and_forks_after_a_forced_majority() -> Result<()> {
@@ -73,9 +73,10 @@ async fn gtids_that_only_the_primary_logs_keep_the_history() -> Result<()> {
     for statement in UNLOGGED_BY_REPLICAS {
         let first = shop.primary().await?;
         shop.run_on(first, statement).await?;
-        for target in [(first + 1) % 3, first] {
+        for target in [(first + 1) % 3, (first + 2) % 3] {
             command(&shop, target, &["switchover", &shop.cluster.node(target)?.endpoint, "--yes"]).await?;
             shop.add_orders().await?;
+            expect_equal_binlog_states(&shop.cluster).await?;
             points.push((archive::mark(&shop.cluster).await?.before(), shop.orders.clone()));
         }
     }
@@ -101,7 +102,33 @@ async fn gtids_that_only_the_primary_logs_keep_the_history() -> Result<()> {
     archive::mark(&shop.cluster).await?;
     let catalog = Catalog::read(&shop.cluster).await?;
     ensure!(catalog.history == history && catalog.gaps.is_empty(), "{catalog:?}");
+
+    shop.run_on(target, UNLOGGED_BY_REPLICAS[1]).await?;
+    shop.cluster.wait_until_settled(HEALS).await?;
+    shop.cluster.kill_node(target)?;
+    shop.cluster.start_agent(target)?;
+    shop.add_orders().await?;
+    expect_equal_binlog_states(&shop.cluster).await?;
+    for node in 0..3 {
+        let job = shop.cluster.status(node).await?.job;
+        ensure!(job.as_ref().is_none_or(|job| job.kind != JobKind::Rebuild), "node{}: {job:?}", node + 1);
+    }
     Ok(())
+}
+
+/// A member whose state lacks a GTID of another member would get no vote from it.
+async fn expect_equal_binlog_states(cluster: &LocalCluster) -> Result<()> {
+    let compare = async || {
+        let mut states = Vec::new();
+        for node in 0..cluster.nodes().len() {
+            let mut sql = cluster.admin(node).await?;
+            let state: String = sql.row("SELECT @@gtid_binlog_state", STATEMENT_TIMEOUT).await?;
+            states.push(xenon_gtid::mariadb::set_of(&state).context("a binary log's state")?);
+        }
+        ensure!(states.iter().all(|state| *state == states[0]), "{states:?}");
+        Ok(())
+    };
+    wait_for_success(cluster, HEALS, "all binary logs have the same state", compare).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
