@@ -17,8 +17,8 @@ use crate::mariadb::log_readers::LogReader;
 
 const WHAT: &str = "reading scheduled events and channels";
 
-const EVENTS: &str = "SELECT EVENT_SCHEMA, EVENT_NAME, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, STATUS \
-     FROM information_schema.EVENTS";
+const EVENTS: &str = "SELECT EVENT_SCHEMA, EVENT_NAME, DEFINER, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, STATUS, \
+     FLOOR(UNIX_TIMESTAMP(LAST_ALTERED)), UNIX_TIMESTAMP() FROM information_schema.EVENTS";
 /// Channels, and readers of the binary log.
 const OTHERS: &str = "SELECT CHANNEL_NAME, HOST, PORT, r.SERVICE_STATE = 'ON' AND a.SERVICE_STATE = 'ON' \
      FROM performance_schema.replication_connection_configuration \
@@ -74,6 +74,7 @@ impl MysqlClient {
             stopped_channels,
             is_scheduler_left_paused: rows(1).any(|row| self.paused_scheduler().is_left_paused(row)),
             events: rows(0).filter_map(event_of).collect(),
+            now_s: rows(0).find_map(|row| text(row, 7)?.parse().ok()).unwrap_or(0),
             scheduler,
             channels,
             log_sessions,
@@ -150,6 +151,7 @@ fn event_of(row: &Row) -> Option<ScheduledEvent> {
         definer: text(row, 2)?,
         charset: (text(row, 3)?, text(row, 4)?),
         state,
+        altered_s: text(row, 6).and_then(|seconds| seconds.parse().ok()).unwrap_or(0),
     })
 }
 

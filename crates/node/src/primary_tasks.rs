@@ -14,7 +14,7 @@ use xenon_plan::readers::{MemberServers, Reader, Readers, failover_note, rewind_
 use xenon_plan::xa::UnfinishedXa;
 use xenon_plan::{Code, Warning};
 
-/// The polling interval. Changes between the last poll and a crash are missed.
+/// The polling interval. Events that change between the last poll and a crash are left to an operator.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Gives a new primary's first clients priority.
 const AFTER_PROMOTION_DELAY: Duration = Duration::from_secs(1);

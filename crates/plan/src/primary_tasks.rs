@@ -23,6 +23,9 @@ pub struct PrimaryTasks {
     /// Schema and name of the events that do not run, and wait for an operator's decision.
     #[serde(default)]
     pub undecided: BTreeSet<(String, String)>,
+    /// The last second whose changes of events the lists include, in Unix time. It is `None` without events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events_until_s: Option<u64>,
     /// `event_scheduler` is ON.
     pub scheduler: bool,
     /// Sources outside of the cluster that it replicates from.
@@ -34,6 +37,11 @@ pub struct PrimaryTasks {
 }
 
 impl PrimaryTasks {
+    /// Returns whether the event was altered after this report. A replica does not show whether that disabled it.
+    fn predates(&self, event: &ScheduledEvent) -> bool {
+        self.events_until_s.is_some_and(|until_s| event.altered_s > until_s)
+    }
+
     /// Returns switchover warnings about activities that do not move automatically. `lacks` has the transactions that
     /// are in this primary's binary log but not in the successor's.
     pub fn left_behind(&self, successor: &str, lacks: &GtidSet) -> Vec<String> {
@@ -82,6 +90,8 @@ pub struct ScheduledEvent {
     pub charset: (String, String),
     /// Whether it runs here.
     pub state: EventState,
+    /// `LAST_ALTERED` in Unix time, which replication preserves.
+    pub altered_s: u64,
 }
 
 impl ScheduledEvent {
@@ -107,6 +117,8 @@ pub enum EventState {
 pub struct ServerActivity {
     /// All events, up to [`EVENTS_MAX`].
     pub events: Vec<ScheduledEvent>,
+    /// The server's Unix time when it listed them.
+    pub now_s: u64,
     /// `event_scheduler`: ON, OFF, or DISABLED, which no statement changes.
     pub scheduler: String,
     /// Channels other than the cluster's own.
@@ -132,11 +144,18 @@ impl ServerActivity {
             events: names(enabled),
             disabled: names(disabled),
             undecided: names(undecided),
+            events_until_s: self.events_until_s(),
             scheduler: self.scheduler == "ON",
             channels: self.channels.clone(),
             // Identifying outside readers needs the member list.
             readers: Vec::new(),
         }
+    }
+
+    /// The current second counts only if it has a listed change, because another one may follow in it.
+    fn events_until_s(&self) -> Option<u64> {
+        let last_change = self.events.iter().map(|event| event.altered_s).max()?;
+        Some(last_change.max(self.now_s.saturating_sub(1)))
     }
 
     /// Stands in for the tasks of a former primary that never reported any. [`take_over`] then changes nothing on this
@@ -149,6 +168,10 @@ impl ServerActivity {
     /// or added channels on it meanwhile.
     pub fn amend(&self, mut tasks: PrimaryTasks) -> PrimaryTasks {
         for event in &self.events {
+            if tasks.predates(event) {
+                tasks.events.remove(&event.key());
+                tasks.disabled.remove(&event.key());
+            }
             let (now, before) = match event.state {
                 EventState::Enabled => (&mut tasks.events, &mut tasks.disabled),
                 EventState::Disabled => (&mut tasks.disabled, &mut tasks.events),
@@ -159,6 +182,7 @@ impl ServerActivity {
             tasks.undecided.remove(&key);
             now.insert(key);
         }
+        tasks.events_until_s = self.events_until_s();
         tasks.channels.retain(|former| self.channels.iter().all(|own| own.name != former.name));
         tasks.channels.extend(self.channels.iter().cloned());
         tasks
@@ -181,11 +205,12 @@ pub struct Succession {
 /// Compares the new primary (`here`) with the `former` one, and plans the changes.
 pub fn take_over(former: &PrimaryTasks, here: &ServerActivity) -> Succession {
     let asleep = here.events.iter().filter(|event| event.state == EventState::ReplicaSide).cloned();
-    let (ran, others): (Vec<_>, Vec<_>) = asleep.partition(|event| former.events.contains(&event.key()));
+    let is_in =
+        |list: &BTreeSet<_>, event: &ScheduledEvent| list.contains(&event.key()) && !former.predates(event);
+    let (ran, others): (Vec<_>, Vec<_>) = asleep.partition(|event| is_in(&former.events, event));
     // A different character set would garble either the event's name or its body.
     let (enable, foreign): (Vec<_>, Vec<_>) = ran.into_iter().partition(name_fits_charset);
-    let unknown: Vec<_> =
-        others.into_iter().filter(|event| !former.disabled.contains(&event.key())).collect();
+    let unknown: Vec<_> = others.into_iter().filter(|event| !is_in(&former.disabled, event)).collect();
     let scheduler = (here.scheduler == "ON") != former.scheduler && here.scheduler != "DISABLED";
     let mut manual_steps = Vec::new();
     if !foreign.is_empty() {
@@ -243,11 +268,32 @@ mod tests {
             definer: "a@%".to_owned(),
             charset,
             state,
+            altered_s: 0,
         }
     }
 
     fn activity(events: Vec<ScheduledEvent>) -> ServerActivity {
         ServerActivity { events, scheduler: "ON".to_owned(), ..ServerActivity::default() }
+    }
+
+    #[test]
+    fn leaves_an_event_that_was_altered_after_the_report_to_an_operator() {
+        // The last change that the report lists, the event's change on the replica, and whether it is enabled.
+        for (reported, replicated, is_enabled) in
+            [(50, 50, true), (100, 100, true), (50, 99, true), (50, 100, false), (100, 101, false)]
+        {
+            let altered = |state, altered_s| ScheduledEvent { altered_s, ..event("tick", state) };
+            let primary =
+                ServerActivity { now_s: 100, ..activity(vec![altered(EventState::Enabled, reported)]) };
+            let former = primary.tasks(&BTreeSet::new());
+            let here =
+                ServerActivity { now_s: 200, ..activity(vec![altered(EventState::ReplicaSide, replicated)]) };
+            for former in [here.amend(former.clone()), former] {
+                let plan = take_over(&former, &here);
+                assert_eq!(plan.enable.len(), usize::from(is_enabled), "{reported}, {replicated}");
+                assert_eq!(plan.undecided.len(), usize::from(!is_enabled), "{reported}, {replicated}");
+            }
+        }
     }
 
     #[test]

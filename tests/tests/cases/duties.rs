@@ -18,19 +18,21 @@ const APPLIES: &str = "SELECT CAST(SERVICE_STATE AS CHAR) FROM performance_schem
 cases! {
     events_after_a_failover: Case {
         setting: "Scheduled events (`CREATE EVENT`)",
-        outcome: "The new primary runs the events that were enabled on the old one.",
+        outcome: "The new primary runs the events that were enabled on the old one. An event that was created or altered in the last seconds before a crash stays off, and the status names it.",
         options: &["event-scheduler=ON"],
         steps: &[
             Sql(On::Primary, EVENTS),
-            Noted(On::Replicas, "tick"),
+            Sql(On::Primary, "CREATE EVENT app.tock ON SCHEDULE EVERY 1 DAY DO DO 1; DO SLEEP(1)"),
+            Noted(On::Replicas, "tock"),
+            Sql(On::Primary, "ALTER EVENT app.tock DISABLE"),
             Kill(On::Primary),
             Served,
             Sql(On::Primary, "CREATE TABLE app.former (id INT); INSERT INTO app.former SELECT COALESCE(MAX(id), 0) FROM app.ticks"),
-            Gives(On::Primary, STATES, "off`ed 1,tick 0"),
             Gives(On::Primary, TICKS, "yes"),
+            Gives(On::Primary, STATES, "off`ed 1,tick 0,tock 1"),
             Gives(On::Replicas, "SELECT IF(STATUS = 'ENABLED', 'runs', 'rests') FROM information_schema.EVENTS WHERE EVENT_NAME = 'tick'", "rests"),
             // Tables are compared at the end.
-            Sql(On::Primary, "DROP EVENT app.tick"),
+            Sql(On::Primary, "DROP EVENT app.tick; DROP EVENT app.tock"),
         ],
     },
     events_and_channels_after_a_switchover: Case {
@@ -70,7 +72,7 @@ cases! {
     },
     an_event_disabled_a_moment_before: Case {
         setting: "`ALTER EVENT … DISABLE` just before a switchover",
-        outcome: "The event stays disabled. A change in the last five seconds before a crash may be missed.",
+        outcome: "The event stays disabled.",
         options: &["event-scheduler=OFF"],
         steps: &[
             Sql(On::Primary, EVENTS),

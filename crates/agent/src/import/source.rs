@@ -91,7 +91,8 @@ impl Source {
 /// Lists the scheduled events that a writable server runs.
 pub(super) async fn tasks_of(server: &MysqlClient) -> Result<PrimaryTasks, SqlError> {
     let tasks = server.server_activity(TIMEOUT).await?.tasks(&Default::default());
-    Ok(PrimaryTasks { channels: Vec::new(), ..tasks })
+    // A logical copy creates the events by another clock.
+    Ok(PrimaryTasks { channels: Vec::new(), events_until_s: None, ..tasks })
 }
 
 /// Starts the events of the former writer, as a promotion does.
