@@ -1,4 +1,4 @@
-//! The programs of Xenon's earlier releases.
+//! The programs of Xenon's previous release.
 
 use anyhow::{Result, ensure};
 use std::process::Command;
@@ -6,17 +6,16 @@ use xenon_testkit::Executables;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/released");
 
-/// Returns the programs of the `first`, `second`, `third` or `previous` release. Builds them if the cache lacks them, or waits
-/// for a build that is under way.
+/// Returns the programs of the previous release. Builds them if the cache lacks them, or waits for a build that is under way.
 ///
 /// Ends the test as skipped if the repository lacks that release.
 ///
 /// # Errors
 /// The build fails.
-pub fn earlier_release(which: &str) -> Result<Executables> {
-    let dir = xenon_skip::require(&format!("{which}-release"));
+pub fn previous_release() -> Result<Executables> {
+    let dir = xenon_skip::require("previous-release");
     // The compiler must not starve the clusters of other tests.
-    let status = Command::new("nice").args(["-n", "19", SCRIPT, which]).status()?;
-    ensure!(status.success(), "scripts/released {which}: {status}");
+    let status = Command::new("nice").args(["-n", "19", SCRIPT, "previous"]).status()?;
+    ensure!(status.success(), "scripts/released previous: {status}");
     Ok(Executables { xenon: dir.join("xenon"), xenoncli: dir.join("xenoncli") })
 }

@@ -8,7 +8,7 @@ use xenon_tests::import::{GALERA_ON, Import, login_file};
 use xenon_tests::sites::RECOVERS;
 use xenon_tests::workload::Job;
 use xenon_tests::{
-    HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, earlier_release, options_of, options_of_release,
+    HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, options_of, options_of_release, previous_release,
     spawn_xenoncli, wait_for_success, xenoncli,
 };
 
@@ -208,7 +208,7 @@ fn nightly_mariadb_verifies_repeatedly() -> Result<()> {
 /// The previous release begins an import, and this one ends it with `last_step`.
 fn continue_from_the_previous_release(has_cut_over: bool, last_step: &str) -> Result<()> {
     let new = Executables::find()?;
-    let nodes = Options { bins: earlier_release("previous")?, ..options_of(Flavor::MariaDb, 3)? };
+    let nodes = Options { bins: previous_release()?, ..options_of(Flavor::MariaDb, 3)? };
     importing(&nodes.base.clone(), &[], nodes, async |mut import| {
         import.workload.set_migrations(false);
         import.run_from_source("start", &[])?;

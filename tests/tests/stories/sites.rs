@@ -8,7 +8,7 @@ use xenon_election::Standing;
 use xenon_testkit::{Executables, Flavor, LocalCluster, Options, SITES, Sql};
 use xenon_tests::sites::{RECOVERS, TwoSites, nodes_of, with_sites};
 use xenon_tests::{
-    HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, earlier_release, options_of, options_of_release,
+    HEALS, STATEMENT_TIMEOUT, configure, create_on_hosts, options_of, options_of_release, previous_release,
     spawn_xenoncli, wait_for_success, xenoncli,
 };
 
@@ -34,11 +34,11 @@ fn nightly_mariadb_switches_ten_times() -> Result<()> {
     on_two_sites(options_of(Flavor::MariaDb, 0)?, async |sites| round_trips(sites, 5).await)
 }
 
-/// Two agents of the west are of the previous release, which knows no exchange of voters (C10.9).
+/// The upgrade has yet to reach two agents of the west.
 #[test]
 fn nightly_moves_with_agents_of_the_previous_release() -> Result<()> {
     let new = Executables::find()?;
-    let options = Options { bins: earlier_release("previous")?, ..options_of(Flavor::MariaDb, 0)? };
+    let options = Options { bins: previous_release()?, ..options_of(Flavor::MariaDb, 0)? };
     on_two_sites(options, async |sites| {
         for node in 0..=nodes_of(WEST).start {
             sites.cluster.stop_agent(node, HEALS)?;

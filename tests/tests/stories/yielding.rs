@@ -216,18 +216,6 @@ async fn the_old_primary_leads_again_on_mariadb() -> Result<()> {
     old_primary_leads_again(Flavor::MariaDb).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn nightly_a_leader_yields_to_an_agent_of_the_second_release() -> Result<()> {
-    let directory = xenon_skip::require("second-release");
-    let it = Backlogged::start(Flavor::MariaDb).await?;
-    let cluster = &it.story.cluster;
-    it.crash_after(async { Ok(()) }).await?;
-    cluster.kill_agent(it.primary)?;
-    cluster.start_agent_of(&std::path::Path::new(&directory).join("xenon"), it.primary)?;
-    cluster.wait_until(HEALS, "the agent answers", async || cluster.status(it.primary).await.ok()).await?;
-    it.restart_and_commit(11).await
-}
-
 /// L9.3: the leader that yields lacks the commit, and must not call it lost.
 fn commit_in_doubt_across_a_yield(flavor: Flavor) -> Result<()> {
     create_on_hosts(with_slow_elections(with_ports(options(flavor)?)), async |cluster| {

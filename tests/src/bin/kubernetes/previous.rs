@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use xenon_tests::workload::Workload;
 
 /// The commit of `scripts/released previous`, which has built the programs of the image `xenon:previous`.
-const COMMIT: &str = "5a45c2aa8f51222756223253393f7b5211cb4bd2";
+const COMMIT: &str = "e50f3fb51eae2624807f5d092ab0eae689d1eb5d";
 
 pub(crate) async fn upgrade(values: &Value, seed: u64) -> Result<()> {
     let dir = tempfile::tempdir()?;

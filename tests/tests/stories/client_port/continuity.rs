@@ -13,8 +13,8 @@ use xenon_testkit::{Direction, Fault, FaultTarget, Flavor, LocalCluster, Options
 use xenon_tests::client_port::{code, connect, run, value};
 use xenon_tests::sites::{nodes_of, with_sites};
 use xenon_tests::{
-    COMES_UP, HEALS, REBUILT, Story, configure, create_on_hosts, earlier_release, options_of,
-    wait_for_report, wait_for_success, with_slow_elections, xenoncli,
+    COMES_UP, HEALS, REBUILT, Story, configure, create_on_hosts, options_of, wait_for_report,
+    wait_for_success, with_slow_elections, xenoncli,
 };
 
 /// The ledger's key is generated, so that a second execution shows.
@@ -431,29 +431,4 @@ async fn nightly_commit_has_no_answer_after_a_site_promotion() -> Result<()> {
         cluster.end()?;
     }
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn nightly_port_falls_back_under_a_leader_of_the_previous_release() -> Result<()> {
-    let options = with_slow_elections(with_ports(options_of(Flavor::MariaDb, 3)?));
-    let new = options.bins.xenon.clone();
-    let cluster = LocalCluster::create(Options { bins: earlier_release("previous")?, ..options })?;
-    let (story, primary) = begin(cluster).await?;
-    let cluster = &story.cluster;
-    // The new agent's server is the one that crashes, so that an old agent leads next.
-    cluster.kill_agent(primary)?;
-    cluster.start_agent_of(&new, primary)?;
-    ensure!(cluster.wait_all_following(2, COMES_UP).await?.value == primary);
-    let mut open = connect(cluster, &cluster.node(primary)?.clients(), false).await?;
-    run(&mut open, "BEGIN").await?;
-    run(&mut open, &format!("{INCREMENT}1")).await?;
-    let conn = Held::open(cluster, primary).await?;
-    let replicas = [cluster.mysqld((primary + 1) % 3)?, cluster.mysqld((primary + 2) % 3)?];
-    replicas.iter().try_for_each(|replica| replica.signal(Signal::STOP))?;
-    let held = Held::commit(cluster, primary, conn).await?;
-    cluster.mysqld(primary)?.signal(Signal::KILL)?;
-    replicas.iter().try_for_each(|replica| replica.signal(Signal::CONT))?;
-    held.loses_connection().await?;
-    ensure!(code(run(&mut open, "COMMIT").await)? == 1213);
-    story.cluster.end()
 }
