@@ -171,7 +171,7 @@ pub struct Envelope {
     /// The leaderships that the sender knows of. Empty unless it has a fencing command.
     #[serde(default, skip_serializing_if = "Leaderships::is_empty")]
     pub leaderships: Leaderships,
-    /// The sender's part in the read leases. Older agents omit it.
+    /// The sender's part in the read leases. A message without it is from an agent before 0.4.0, and is ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<xenon_election::LeaseNote>,
     /// S5: the sender's server may have lost rows, so no client port may read there.

@@ -246,11 +246,6 @@ impl ReadLeases {
         self.promised.extend(ReadLease { term, until_ms: now_ms + self.settings.promise_ms() });
     }
 
-    /// Counts a lease from the arrival of a heartbeat whose sender is too old to grant one. I15 does not hold for it.
-    pub fn on_heartbeat_without_note(&mut self, now_ms: u64, term: Term) {
-        self.held = ReadLease { term, until_ms: now_ms + self.settings.lease_ms };
-    }
-
     /// Takes over a voter's promise. The caller also passes the note to [`ReadLeases::on_note`].
     pub fn on_vote(&mut self, now_ms: u64, note: &LeaseNote) {
         // A late vote is not part of the majority, and its promise may concern this node's own term.

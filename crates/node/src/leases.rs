@@ -2,7 +2,7 @@
 
 use crate::Context;
 use crate::clock::millis;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::Envelope;
 use xenon_config::Config;
@@ -26,8 +26,6 @@ pub(crate) struct Leases {
     now_ms: u64,
     /// The term, the round and the sending time of recent heartbeats. A probe (D4) has no time, because it gets no promise.
     rounds: VecDeque<(Term, u64, Option<u64>)>,
-    /// The members whose last message had a note. Older agents do not understand [`Message::Lease`].
-    participants: BTreeSet<NodeId>,
 }
 
 impl Leases {
@@ -49,7 +47,6 @@ impl Leases {
             saved_term,
             now_ms: 0,
             rounds: VecDeque::new(),
-            participants: BTreeSet::new(),
         }
     }
 
@@ -130,34 +127,20 @@ impl Leases {
     }
 
     /// Handles a message before the election core does.
-    pub(crate) fn on_message(&mut self, cx: &Context, envelope: &Envelope) {
+    pub(crate) fn on_message(&mut self, cx: &Context, envelope: &Envelope, note: &LeaseNote) {
         if cx.core.cluster().is_some_and(|own| own != envelope.cluster) {
             return;
         }
-        let leader_term = match &envelope.message {
-            Message::Heartbeat { term, info, .. } if !info.suspended && *term >= self.saved_term => {
-                Some(*term)
-            }
-            _ => None,
-        };
-        let Some(note) = &envelope.lease else {
-            self.participants.remove(&envelope.from);
-            if let Some(term) = leader_term {
-                self.state.on_heartbeat_without_note(self.now_ms, term);
-            }
-            return;
-        };
-        if let Some(term) = leader_term {
-            self.state.on_heartbeat(self.now_ms, term);
+        if let Message::Heartbeat { term, info, .. } = &envelope.message
+            && !info.suspended
+            && *term >= self.saved_term
+        {
+            self.state.on_heartbeat(self.now_ms, *term);
         }
         if matches!(envelope.message, Message::VoteReply { .. }) {
             self.state.on_vote(self.now_ms, note);
         }
-        if self.participants.insert(envelope.from.clone()) {
-            self.participants.retain(|id| cx.core.has_member(id));
-        }
         let successor = cx.core.leader().or(cx.core.record().vote.as_ref());
-        let successor = successor.filter(|id| self.participants.contains(*id));
         self.state.on_note(self.now_ms, &envelope.from, note, successor);
     }
 }

@@ -3,6 +3,7 @@
 mod absent;
 mod links;
 pub(crate) mod majority;
+mod outdated;
 pub(crate) mod peers;
 mod roster;
 pub(crate) mod single_voter;
@@ -11,6 +12,7 @@ use crate::{Context, Out};
 use absent::Absent;
 use links::Links;
 use majority::MajorityWatch;
+use outdated::OutdatedAgents;
 use roster::Roster;
 
 #[derive(Default)]
@@ -18,6 +20,7 @@ pub(crate) struct Members {
     pub(crate) absent: Absent,
     pub(crate) links: Links,
     majority: MajorityWatch,
+    pub(crate) outdated: OutdatedAgents,
     pub(crate) roster: Roster,
 }
 

@@ -178,6 +178,10 @@ impl Node {
     }
 
     pub(super) fn on_peer(&mut self, envelope: Envelope, address: IpAddr) {
+        let Some(note) = &envelope.lease else {
+            return self.members.outdated.record(self.now, envelope.from);
+        };
+        self.members.outdated.forget(&envelope.from);
         let cx = &context!(self);
         if restores_record_too_soon(cx, &envelope.message)
             || self.has_left(envelope.cluster)
@@ -185,7 +189,7 @@ impl Node {
         {
             return;
         }
-        self.leases.on_message(cx, &envelope);
+        self.leases.on_message(cx, &envelope, note);
         if matches!(envelope.message, Message::Lease) {
             return;
         }

@@ -163,6 +163,7 @@ impl Node {
         let mut all = Vec::new();
         all.extend(self.endpoint_changed());
         all.extend(coded(Code::PeerPortClosed, self.agent_warnings.peer_port_closed.clone()));
+        all.extend(self.members.outdated.warnings(self.now));
         let not_reloaded = self.agent_warnings.not_reloaded.iter();
         all.extend(not_reloaded.map(|(key, text)| Code::ReloadFailed.warning(text).about(*key)));
         all.extend(coded(Code::RotationPending, self.agent_warnings.rotation.clone()));

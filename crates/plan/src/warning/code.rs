@@ -205,6 +205,8 @@ codes! {
     NodeDown "node-down" Critical;
     /// An agent does not answer while its server runs.
     AgentDown "agent-down" Critical;
+    /// An agent runs a release before 0.4.0, and its messages are ignored.
+    AgentTooOld "agent-too-old" Critical;
     /// The configured endpoint differs from the one in the node's record.
     EndpointChanged "endpoint-changed" Critical;
     /// The node is no longer a member.
