@@ -194,7 +194,6 @@ impl Cluster {
     /// Returns an observation of the server, with the agent's findings from its binlog.
     fn view(&self, state: &State, at: usize) -> LocalView {
         let mut view = state.view(at);
-        view.wish = self.older_wish(at);
         view.server.iter_mut().for_each(|server| server.waits_for_one = self.waits_for_one);
         let source = state.nodes.get(at).and_then(|node| state.nodes.get(node.mysqld.source?));
         if self.waits_for_one && source.is_some_and(|source| source.mysqld.has_backlog) {

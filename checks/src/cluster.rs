@@ -438,7 +438,6 @@ impl fmt::Display for Cluster {
             (self.overtaking, "overtaking"),
             (self.prepares_handovers, "handover prepared"),
             (self.waits_for_one, "one acknowledgement"),
-            (self.layout.has_older_agents, "older agents"),
             (self.broken_applier.is_some(), "a broken applier"),
             (self.inherits_marker, "an inherited marker"),
             (self.comes_late, "nobody waits for the primary"),

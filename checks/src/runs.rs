@@ -292,13 +292,16 @@ pub(crate) fn rewound_too_far() -> Cluster {
     Cluster { waits_for_one: true, ..crash_behind_a_backlog(Action::Rewind(0)).rescues(1) }
 }
 
-/// G2: the path of older agents on MariaDB to `west` has reached these voters. The leader or a node of `west` may campaign.
+/// G2: a move to two servers of MariaDB has reached these voters. The leader or a node of `west` may campaign.
 pub(crate) fn moving(voters: &[usize]) -> Cluster {
-    Cluster { waits_for_one: true, ..Cluster::of_sites(2, 2) }
-        .with_older_agents()
-        .moved_to(voters)
-        .writes(1)
-        .only_candidates(&[2])
+    let cluster = Cluster { waits_for_one: true, ..Cluster::of_sites(2, 2) };
+    cluster.moved_to(voters).writes(1).only_candidates(&[2])
+}
+
+/// G3: a move to a single server has left one voter in each site.
+fn two_voters_left() -> Cluster {
+    let cluster = Cluster { waits_for_one: true, ..Cluster::of_sites(2, 1) };
+    cluster.moved_to(&[0, 2]).writes(1).only_candidates(&[2]).only_links(&[(0, 2), (2, 0)])
 }
 
 /// C10: n4 is taking the place of n2 on MariaDB, and `extra` has just become the extra voter.
@@ -327,7 +330,7 @@ pub(crate) fn exchange_ends() -> Cluster {
 
 /// G3: one voter of each site is left, and that of `west` may crash.
 pub(crate) fn pair_across_sites() -> Cluster {
-    moving(&[0, 2]).only_links(&[(0, 2), (2, 0)]).crashes(1)
+    two_voters_left().crashes(1)
 }
 
 /// C1.6, G3.1: n1 begins a move although it no longer hears n2, and may make a second change. n2 may campaign meanwhile.
@@ -405,7 +408,7 @@ fn test() -> Vec<Named> {
         ),
         ("two operators go on", two_left_of_five()),
         ("a survivor lacks rows", survivor_without_rows()),
-        ("a move, two voters", moving(&[0, 2]).only_links(&[(0, 2), (2, 0)])),
+        ("a move, two voters", two_voters_left()),
         ("an exchange begins", exchange_begins()),
         ("an exchange, the extra voter leads", extra_voter_leads()),
         ("an import's cutover", cutover()),
@@ -506,14 +509,9 @@ fn usual() -> Vec<Named> {
         ),
         ("a move, the first vote", moving(&[0, 1, 2]).only_links(&[(0, 2), (2, 0), (1, 2), (2, 1)])),
         ("a move, two voters", pair_across_sites()),
-        ("a move, two voters and a beat", moving(&[0, 2]).only_links(&[(0, 2), (2, 0)]).beats(1)),
+        ("a move, two voters and a beat", two_voters_left().beats(1)),
         ("a move, the handover", moving(&[0, 2, 3]).only_links(&[(0, 2), (2, 0)])),
-        (
-            "a move goes back",
-            moving(&[0, 2])
-                .changes(&[Change::Activate(WEST), Change::Activate(EAST)])
-                .only_links(&[(0, 2), (2, 0)]),
-        ),
+        ("a move goes back", two_voters_left().changes(&[Change::Activate(WEST), Change::Activate(EAST)])),
         ("a move is given up", move_without_partner(Change::Activate(EAST))),
         ("a move, the silent voter is removed", move_without_partner(Change::Remove(1))),
         (

@@ -5,7 +5,7 @@ use crate::model::Action;
 use crate::setup::{apply, next_automatic};
 use crate::state::{State, index, name};
 use stateright::Property;
-use xenon_election::{GroupConfig, Member, NodeId, Sites, Standing, Wish};
+use xenon_election::{GroupConfig, Member, NodeId, Sites, Standing};
 
 pub(crate) const EAST: &str = "east";
 pub(crate) const WEST: &str = "west";
@@ -21,8 +21,6 @@ pub struct Layout {
     pub moved_to: Vec<usize>,
     /// C10: the extra voter at that moment.
     pub extra_voter: Option<usize>,
-    /// C10: the agents know no exchange, so a move passes through two voters.
-    pub has_older_agents: bool,
 }
 
 impl Cluster {
@@ -44,18 +42,6 @@ impl Cluster {
     pub(crate) fn with_extra_voter(mut self, at: usize) -> Cluster {
         self.layout.extra_voter = Some(at);
         self
-    }
-
-    pub(crate) fn with_older_agents(mut self) -> Cluster {
-        self.layout.has_older_agents = true;
-        self
-    }
-
-    /// Returns what an older agent tells its leader. Other nodes of a model have no wishes.
-    pub(crate) fn older_wish(&self, at: usize) -> Option<Box<Wish>> {
-        let site = Some(self.site_of(at).into());
-        let wish = Wish { priority: 1, knows_sites: true, site, ..Wish::default() };
-        self.layout.has_older_agents.then(|| Box::new(wish))
     }
 
     pub(crate) fn has_sites(&self) -> bool {
@@ -128,7 +114,10 @@ impl Cluster {
             Property::always("the wanted start", |_, state: &State| !state.history.missed_start),
             Property::always("G2 majority", |_, state: &State| {
                 let handing_over = state.nodes.iter().filter(|node| node.core.is_handing_over());
-                handing_over.filter_map(|node| node.core.config()).all(GroupConfig::active_site_has_majority)
+                // A single server never has a majority beside the old leader.
+                let is_single = |config: &GroupConfig| config.servers_of(WEST).count() == 1;
+                let mut configs = handing_over.filter_map(|node| node.core.config());
+                configs.all(|config| config.active_site_has_majority() || is_single(config))
             }),
             Property::always("C10 tolerance", |_, state: &State| !state.history.weakened),
             Property::always("G3 two copies", |_, state: &State| !state.history.committed_alone),

@@ -599,7 +599,7 @@ impl Change {
             Change::Remove(at) => Request::Remove { nodes: vec![name(at)] },
             Change::RemoveBoth(one, other) => Request::Remove { nodes: vec![name(one), name(other)] },
             Change::Add(at) => Request::Add { nodes: vec![name(at)], idle: false },
-            Change::Activate(site) => Request::SwitchSite { site: site.to_owned(), without_replica: false },
+            Change::Activate(site) => Request::SwitchSite { site: site.to_owned(), without_replica: true },
         }
     }
 }

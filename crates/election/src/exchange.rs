@@ -11,32 +11,13 @@ use crate::ids::NodeId;
 use crate::leader::Leader;
 use crate::reconfigure::Change;
 use crate::rules::Rule;
-use std::fmt;
 
 /// Heartbeat rounds (ten seconds) in which a new leader waits for learners that are still changing their source.
 const ROUNDS_TO_RECONNECT: u64 = 50;
 
-/// The reason why a voter has to go before its replacement comes, which leaves two voters for a few seconds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Window {
-    /// An older agent would drop the extra voter from a config that it stamps or passes on.
-    OlderAgent,
-    /// With two voting witnesses, the loss of either server would leave the other one without an acknowledgement.
-    SecondWitness,
-}
-
-impl fmt::Display for Window {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let reason = match self {
-            Window::OlderAgent => "Upgrade all agents first to avoid that",
-            Window::SecondWitness => "Two witnesses cannot vote at the same time",
-        };
-        write!(
-            f,
-            "for a few seconds only two members vote, and the loss of a host can then stop writes. {reason}"
-        )
-    }
-}
+/// The warning for a witness that has to go before its replacement comes.
+pub const SECOND_WITNESS_WARNING: &str = "for a few seconds only two members vote, and the loss of a host can then stop \
+    writes. Two witnesses cannot vote at the same time";
 
 /// Returns how many more hosts may be lost, if `working` of `voters` voters work.
 pub(crate) fn losses_survived(voters: usize, working: usize) -> usize {
@@ -57,6 +38,11 @@ impl GroupConfig {
     /// C1: returns how many regular voters must have the earlier transactions before the voters change.
     pub fn regular_majority(&self) -> usize {
         self.regular_voters().count() / 2 + 1
+    }
+
+    /// With two voting witnesses, the loss of either server would leave the other one without an acknowledgement.
+    fn would_be_second_witness(&self, id: &NodeId) -> bool {
+        self.is_witness(id) && self.has_witness()
     }
 
     fn with_standing(&self, id: &NodeId, standing: Standing) -> GroupConfig {
@@ -84,23 +70,23 @@ impl Election {
             change.next.voters().filter(|id| !self.must_go(leader, config, id)).collect();
         let coming = self.coming_voters(leader, config, &staying);
         if let Some(ready) = coming.iter().find(|id| self.is_ready_replacement(leader, config, id)) {
-            return Some(self.arrival(leader, config, ready, going).unwrap_or(change));
+            return Some(self.arrival(config, ready, going).unwrap_or(change));
         }
         let at_the_end = self.tolerance(leader, staying.into_iter().chain(coming));
         (left >= at_the_end).then_some(change)
     }
 
-    /// Returns the window that the removal of these voters would open.
-    pub(crate) fn window_of_removal(&self, going: &[NodeId]) -> Option<Window> {
-        let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return None };
+    /// Returns whether the removal of these voters leaves two of them until a new witness votes.
+    pub(crate) fn removal_opens_window(&self, going: &[NodeId]) -> bool {
+        let (Some(config), Role::Leader(leader)) = (self.config(), &self.role) else { return false };
         let staying: Vec<&NodeId> = config.voters().filter(|id| !going.contains(id)).collect();
         let coming = self.coming_voters(leader, config, &staying);
         let at_the_end = self.tolerance(leader, staying.iter().chain(&coming).copied());
         if at_the_end == 0 || self.tolerance(leader, config.voters()) == 0 {
-            return None;
+            return false;
         }
-        let exchanged = coming.into_iter().find(|id| self.needs_exchange(config, id))?;
-        self.obstacle_to_exchange(leader, config, exchanged)
+        let exchanged = coming.into_iter().find(|id| self.needs_exchange(config, id));
+        exchanged.is_some_and(|id| config.would_be_second_witness(id))
     }
 
     /// Returns how many more hosts these voters can lose.
@@ -162,12 +148,12 @@ impl Election {
     }
 
     /// Returns the config in which the replacement votes. Returns `None` if `going` must make room first.
-    fn arrival(&self, leader: &Leader, config: &GroupConfig, id: &NodeId, going: &NodeId) -> Option<Change> {
+    fn arrival(&self, config: &GroupConfig, id: &NodeId, going: &NodeId) -> Option<Change> {
         let mut next = config.with_standing(id, Standing::Voter);
         if !self.needs_exchange(config, id) {
             return Some(Change::new(next, format!("{id} has caught up and votes now")));
         }
-        if config.voters().count() != 3 || self.obstacle_to_exchange(leader, config, id).is_some() {
+        if config.voters().count() != 3 || config.would_be_second_witness(id) {
             return None;
         }
         next.extra_voter = Some(id.clone());
@@ -176,21 +162,6 @@ impl Election {
 
     fn needs_exchange(&self, config: &GroupConfig, id: &NodeId) -> bool {
         config.is_witness(id) || !self.may_become_voter(config, id)
-    }
-
-    fn obstacle_to_exchange(&self, leader: &Leader, config: &GroupConfig, id: &NodeId) -> Option<Window> {
-        if config.is_witness(id) && config.has_witness() {
-            return Some(Window::SecondWitness);
-        }
-        (!self.all_know_exchanges(leader, config)).then_some(Window::OlderAgent)
-    }
-
-    /// Returns whether no member is known to have an older agent. Each voter must have answered.
-    pub(crate) fn all_know_exchanges(&self, leader: &Leader, config: &GroupConfig) -> bool {
-        config.members.keys().filter(|id| **id != self.id).all(|id| match leader.peers.get(id) {
-            Some(peer) => peer.report.wish.as_ref().is_none_or(|wish| wish.knows_exchanges),
-            None => !config.is_voter(id),
-        })
     }
 
     /// Returns the voter with whose departure an exchange ends. One that is out of service goes first. If no voter has

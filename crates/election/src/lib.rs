@@ -52,7 +52,7 @@ mod yielding;
 pub use crate::core::{Election, Start};
 pub use effect::{Delay, Directive, Effect, KnownLeader, Note, Refused};
 pub use event::{Event, LocalView, Replaced, Request, ServerView, State, Timer};
-pub use exchange::Window;
+pub use exchange::SECOND_WITNESS_WARNING;
 pub use explain::{Explained, ExplainedNode};
 pub use group::{ConfigId, Forced, GroupConfig, MEMBERS_MAX, Member, NotOneVoterApart, Rejoin, Standing};
 pub use handover::HandoverPlan;

@@ -32,7 +32,7 @@ pub struct LeaderInfo {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unconfirmed: bool,
     /// F2: the nodes that must acknowledge in addition to the healthy voters.
-    #[serde(default, skip_serializing_if = "Reserves::is_unsaid")]
+    #[serde(default)]
     pub reserves: Reserves,
     /// S3: that observation showed commits waiting for acknowledgements, or none has shown the server since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -57,7 +57,7 @@ pub struct LeaderInfo {
     /// T5: the leader's promotion is delayed by its applier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applying: Option<Applying>,
-    /// L7: the other voters that the recipient should check; empty from an older agent.
+    /// L7: the other voters that the recipient should check.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub voters: Voters,
 }
@@ -83,21 +83,13 @@ pub struct Applying {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reserves {
-    /// Not sent: the leader runs an older agent.
-    #[default]
-    Unsaid,
     /// No reserve is needed, because the other voters are enough.
+    #[default]
     Rest,
     /// INVALID voters.
     Invalid,
     /// INVALID voters, and voters that would otherwise delay starting mysqld until this leader is open (W1).
     All,
-}
-
-impl Reserves {
-    fn is_unsaid(&self) -> bool {
-        *self == Reserves::Unsaid
-    }
 }
 
 /// A message between agents.
@@ -289,7 +281,7 @@ pub struct Report {
     /// The age of the oldest of them, milliseconds, by the clocks of both hosts; 0 when it is not known.
     #[serde(default)]
     pub behind_ms: u64,
-    /// C3: the node has yet to apply the leader's history; `false` from an older agent.
+    /// C3: the node has yet to apply the leader's history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub history_pending: bool,
     /// The node's mysqld may acknowledge: semi-sync is enabled, or disabling it has not taken effect yet.
@@ -320,13 +312,13 @@ pub struct Report {
     /// The error number that its receiver fails with; 0 when it does not fail.
     #[serde(default)]
     pub receiver_errno: u32,
-    /// The transactions missing from its binary logs; empty from an older agent.
+    /// The transactions missing from its binary logs.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub purged: Box<GtidSet>,
-    /// Family and series of its mysqld; `None` from an older agent.
+    /// Family and series of its mysqld.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub series: Option<Series>,
-    /// T1: [`crate::Record::targets`]; empty from an older agent.
+    /// T1: [`crate::Record::targets`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub targets: BTreeSet<Uuid>,
     /// T5: the node is not in doubt (S3). It says so only to a leader that is applying.
@@ -335,16 +327,16 @@ pub struct Report {
     /// T5: the node is the old primary, and is unfit only because of its unacknowledged tail.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub offers_tail: bool,
-    /// L7: the leader's server accepts no new connections from this node; `false` from an older agent.
+    /// L7: the leader's server accepts no new connections from this node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub primary_closed: bool,
-    /// L7: the other voters to whose servers this node cannot connect; empty from an older agent.
+    /// L7: the other voters to whose servers this node cannot connect.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub failing_logins: BTreeSet<NodeId>,
     /// C10, G2, G6: the node has complete data, and applies what it receives. It says so only where a rule needs it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sound: bool,
-    /// S3.19, W6: the node cannot follow a new leader before its rebuild; `false` from an older agent.
+    /// S3.19, W6: the node cannot follow a new leader before its rebuild.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_copy: bool,
 }
@@ -362,10 +354,10 @@ pub struct Wish {
     /// The node's short name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Box<str>>,
-    /// G1: the agent knows the rules for sites; `false` from an older agent.
+    /// Always `true`, or a leader of 0.4.0 would ignore `site` and `zone`.
     #[serde(default)]
     pub knows_sites: bool,
-    /// C10: the agent knows the extra voter of a config; `false` from an older agent.
+    /// Always `true`, or a leader of 0.4.0 would replace voters without an exchange (C10).
     #[serde(default)]
     pub knows_exchanges: bool,
     /// G1: the node's site.
@@ -417,7 +409,7 @@ pub enum Refusal {
     Doubtful {
         /// Why the answering node may have lost what it had acknowledged.
         reason: String,
-        /// See [`crate::PossibleLoss::lost_data`]; `false` from an older agent.
+        /// See [`crate::PossibleLoss::lost_data`].
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         lost_data: bool,
     },

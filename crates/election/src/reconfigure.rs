@@ -2,6 +2,7 @@
 
 use crate::core::{Election, Out, Role};
 use crate::effect::{Note, Refused};
+use crate::exchange::SECOND_WITNESS_WARNING;
 use crate::group::{GroupConfig, MEMBERS_MAX, Member, Standing};
 use crate::ids::NodeId;
 use crate::leader::{CarriedOver, Leader};
@@ -110,7 +111,11 @@ impl Election {
                 "bring them back, or remove those that do not answer first",
             );
         }
-        let window = self.window_of_removal(&voters).map(|window| format!("; {window}")).unwrap_or_default();
+        let window = if self.removal_opens_window(&voters) {
+            format!("; {SECOND_WITNESS_WARNING}")
+        } else {
+            String::new()
+        };
         if let Role::Leader(leader) = &mut self.role {
             leader.to_leave.extend(voters.iter().cloned());
         }

@@ -121,15 +121,14 @@ impl Member {
 impl Election {
     /// Returns a config with the sites and zones from the members' own files, if any has changed.
     pub(crate) fn record_places(&self, leader: &Leader, config: &GroupConfig) -> Option<Change> {
-        let knows_sites = |id: &NodeId| self.wish_of(leader, id).is_some_and(|wish| wish.knows_sites);
+        let is_heard = |id: &NodeId| self.wish_of(leader, id).is_some();
         let own_site = self.local.wish.as_ref().and_then(|wish| wish.site.as_deref());
-        // An older agent would drop the sites from the config as soon as it leads.
-        let has_sites =
-            config.sites.is_some() || own_site.is_some() && config.members.keys().all(knows_sites);
+        // A member whose site is not known yet would count as one of the active site.
+        let has_sites = config.sites.is_some() || own_site.is_some() && config.members.keys().all(is_heard);
         let mut next = config.clone();
         let mut changes = Vec::new();
         for (id, member) in &mut next.members {
-            let Some(wish) = self.wish_of(leader, id).filter(|wish| wish.knows_sites) else { continue };
+            let Some(wish) = self.wish_of(leader, id) else { continue };
             if wish.zone != member.zone {
                 member.zone.clone_from(&wish.zone);
                 changes.push(placed(id, "zone", member.zone.as_deref()));
@@ -192,7 +191,7 @@ impl Election {
         }
         let Some(wish) = self.wish_of(leader, id) else { return !config.is_remote(id) };
         if config.sites.is_some() {
-            return wish.knows_sites && !config.is_remote(id);
+            return !config.is_remote(id);
         }
         let own_site = self.local.wish.as_ref().and_then(|wish| wish.site.as_ref());
         wish.site.is_none() || own_site.is_none() || wish.site.as_ref() == own_site

@@ -5,7 +5,7 @@
 
 use crate::core::{Election, Out, Role};
 use crate::effect::Refused;
-use crate::exchange::{Window, losses_survived};
+use crate::exchange::losses_survived;
 use crate::group::{GroupConfig, Standing};
 use crate::ids::NodeId;
 use crate::leader::Leader;
@@ -29,8 +29,6 @@ pub struct SiteSwitch {
     pub tolerance_before: usize,
     /// The same number after the move, with the site's members that work now.
     pub tolerance_after: usize,
-    /// Set if the move has to pass below both numbers.
-    pub window: Option<Window>,
 }
 
 impl GroupConfig {
@@ -83,14 +81,10 @@ impl Election {
         let stays = |id: &&NodeId| config.site_of(id).is_none_or(|own| own == site);
         let leaving = config.voters().filter(|id| !stays(id)).cloned().collect();
         let tolerance_before = self.tolerance(leader, config.voters());
-        let (voters, needs_exchange) = self.future_voters(leader, config, site);
+        let voters = self.future_voters(leader, config, site);
         let tolerance_after = losses_survived(voters, voters);
-        let has_window = needs_exchange
-            && tolerance_before.min(tolerance_after) > 0
-            && !self.all_know_exchanges(leader, config);
-        let window = has_window.then_some(Window::OlderAgent);
         let unmanaged = config.voters().filter(|id| self.is_unmanaged_replica(leader, id)).cloned().collect();
-        let plan = SiteSwitch { ready, late, leaving, unmanaged, tolerance_before, tolerance_after, window };
+        let plan = SiteSwitch { ready, late, leaving, unmanaged, tolerance_before, tolerance_after };
         // Going back must work in any state of a move.
         if !leads_there {
             self.check_target_site(leader, config, site, &plan, without_replica)?;
@@ -98,19 +92,19 @@ impl Election {
         Ok(plan)
     }
 
-    /// Returns how many of a site's working members will vote, and whether one of them comes in by an exchange (C10).
-    fn future_voters(&self, leader: &Leader, config: &GroupConfig, site: &str) -> (usize, bool) {
+    /// Returns how many of a site's working members will vote.
+    fn future_voters(&self, leader: &Leader, config: &GroupConfig, site: &str) -> usize {
         let works = |id: &NodeId| !self.is_out_of_service(leader, id);
         let is_sound = |id: &NodeId| *id == self.id || leader.peers.get(id).is_some_and(|it| it.report.sound);
         let servers = config.servers_of(site).filter(|id| works(id) && is_sound(id)).count();
         let mut members = config.members.keys().filter(|id| config.site_of(id) == Some(site));
         if servers == 2 && members.any(|id| config.is_witness(id) && works(id)) {
-            return (3, true);
+            return 3;
         }
         if self.local.server.as_ref().is_some_and(|server| server.waits_for_one) {
-            return (servers.min(3), true);
+            return servers.min(3);
         }
-        (servers, false)
+        servers
     }
 
     fn check_target_site(
@@ -386,7 +380,7 @@ impl GroupConfig {
         if names.is_empty() {
             return Refused::new(
                 "this cluster has no sites",
-                "set server.site on every node, and restart the agents; all of them must know that key",
+                "set server.site on every node, and restart the agents",
             );
         }
         Refused::new(

@@ -142,7 +142,7 @@ fn f2_leader_set_at_election_is_final() {
         observation: 1,
         open: false,
         suspended: false,
-        reserves: Reserves::Unsaid,
+        reserves: Reserves::Rest,
         commits_wait: false,
         unconfirmed: false,
         hands_over_here: false,

@@ -87,7 +87,7 @@ fn d4_a_suspended_leader_gives_a_fresh_node_neither_term_nor_config() {
         observation: 1,
         open: true,
         suspended: true,
-        reserves: Reserves::Unsaid,
+        reserves: Reserves::Rest,
         commits_wait: false,
         unconfirmed: false,
         hands_over_here: false,

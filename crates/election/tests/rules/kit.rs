@@ -373,7 +373,7 @@ pub(crate) fn open_leader(from: &str, received: &str, observation: u64) -> Leade
         observation,
         open: true,
         suspended: false,
-        reserves: Reserves::Unsaid,
+        reserves: Reserves::Rest,
         commits_wait: false,
         unconfirmed: false,
         hands_over_here: false,

@@ -123,16 +123,6 @@ fn f2_invalid_node_acknowledges_only_when_needed() {
 }
 
 #[test]
-fn f2_beside_an_older_leader_an_invalid_node_does_as_ever() {
-    let mut node = Node::follower("n2:1");
-    node.observe("n2:1,n1:1");
-    for observation in 10..=12 {
-        node.heartbeat_with("n2", 1, "n2:1", three().id, None, observation);
-    }
-    assert_eq!((node.core.state(), acknowledges(&node)), (State::Invalid, Some(true)));
-}
-
-#[test]
 fn v3_inactive_reserve_does_not_veto() {
     let observe = |node: &mut Node, received: &str, acknowledging: bool| {
         let mut view = view("n1", received);

@@ -42,7 +42,7 @@ fn d4_suspended_leader_does_not_delay_election() {
         observation: 9,
         open: true,
         suspended: true,
-        reserves: Reserves::Unsaid,
+        reserves: Reserves::Rest,
         commits_wait: false,
         unconfirmed: false,
         hands_over_here: false,

@@ -83,7 +83,7 @@ impl SiteTarget {
         if plan.leaving.is_empty() {
             return Vec::new();
         }
-        let mut risks = Vec::from_iter(plan.window.map(|window| format!("during the move, {window}")));
+        let mut risks = Vec::new();
         if plan.tolerance_after < plan.tolerance_before {
             let survives = match plan.tolerance_after {
                 0 => "the loss of one host can stop writes".to_owned(),

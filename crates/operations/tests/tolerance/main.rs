@@ -13,14 +13,12 @@ mod statuses;
 mod world;
 
 use world::{Kind, ROUNDS_MAX, World, name};
-use xenon_election::{GroupConfig, NodeId, Request, Rule, Rules, Window, Wish};
+use xenon_election::{GroupConfig, NodeId, Request, Rule, Rules, SECOND_WITNESS_WARNING, Wish};
 use xenon_operations::resize::{Resize, ResizeStep};
 
 const SIZES: [usize; 4] = [2, 3, 4, 5];
-const FAMILIES: [Kind; 2] = [
-    Kind { is_mariadb: false, has_older_agents: false, rules: Rules::all() },
-    Kind { is_mariadb: true, has_older_agents: false, rules: Rules::all() },
-];
+const FAMILIES: [Kind; 2] =
+    [Kind { is_mariadb: false, rules: Rules::all() }, Kind { is_mariadb: true, rules: Rules::all() }];
 
 /// What the last node of the old members, or of the new ones, is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +95,7 @@ fn move_site(kind: Kind, east: usize, west: usize, (old, new): (Last, Last)) -> 
     }
     world.ask(Request::SwitchSite { site: "west".to_owned(), without_replica: true }).unwrap();
     world.run_until_quiet();
-    let course = Course::of(&world, plan.window.is_some());
+    let course = Course::of(&world, false);
     let case = format!("{kind:?}, {east} {old:?} to {west} {new:?}: {}", course.voters);
     assert!(!world.config.is_moving() && world.leader() >= east, "the move has not ended: {case}");
     assert_eq!(plan.tolerance_before.cast_signed(), world.tolerance(&world.configs[0]), "{case}");
@@ -107,7 +105,6 @@ fn move_site(kind: Kind, east: usize, west: usize, (old, new): (Last, Last)) -> 
 
 /// Takes the steps of a resize, and returns whether an answer has warned of a window.
 fn resize(world: &mut World, goal: &Resize) -> bool {
-    let warnings = [Window::OlderAgent, Window::SecondWitness].map(|window| window.to_string());
     let mut has_warned = false;
     for _ in 0..ROUNDS_MAX {
         let statuses = world.statuses();
@@ -120,7 +117,7 @@ fn resize(world: &mut World, goal: &Resize) -> bool {
         };
         // The command repeats a refused step.
         if let Some(Ok(answer)) = request.map(|request| world.ask(request)) {
-            has_warned |= warnings.iter().any(|warning| answer.contains(warning));
+            has_warned |= answer.contains(SECOND_WITNESS_WARNING);
         }
         world.run_round();
     }
@@ -230,16 +227,9 @@ fn c10_a_witness_that_becomes_a_server_leaves_its_vote_to_a_waiting_learner() {
 }
 
 #[test]
-fn c10_the_windows_that_remain_are_named() {
-    let older = Kind { has_older_agents: true, ..FAMILIES[1] };
-    let courses = [
-        move_site(older, 3, 3, VARIANTS[0]),
-        exchange(older, 3, &[2], 1, VARIANTS[0]),
-        exchange(FAMILIES[0], 3, &[2], 1, (Last::Witness, Last::Witness)),
-    ];
-    for course in courses.map(Option::unwrap) {
-        assert!(course.has_window && course.has_warned, "{}", course.voters);
-    }
+fn c10_the_window_of_a_second_witness_is_named() {
+    let course = exchange(FAMILIES[0], 3, &[2], 1, (Last::Witness, Last::Witness)).unwrap();
+    assert!(course.has_window && course.has_warned, "{}", course.voters);
 }
 
 /// Without the rule, the leader takes the former order.

@@ -21,7 +21,6 @@ const QUIET_ROUNDS: u32 = 8;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Kind {
     pub(crate) is_mariadb: bool,
-    pub(crate) has_older_agents: bool,
     pub(crate) rules: Rules,
 }
 
@@ -91,12 +90,7 @@ impl World {
             };
             Node {
                 core: Election::start(start).0,
-                wish: Wish {
-                    priority: 1,
-                    knows_sites: true,
-                    knows_exchanges: !kind.has_older_agents,
-                    ..wish
-                },
+                wish: Wish { priority: 1, knows_sites: true, knows_exchanges: true, ..wish },
                 is_dead: false,
                 is_slow: false,
                 is_writable: false,
