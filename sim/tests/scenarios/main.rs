@@ -17,6 +17,7 @@ mod idle;
 mod leading;
 mod maintenance;
 mod majority;
+mod outdated;
 mod primary_tasks;
 mod reports;
 mod rewinding;

@@ -325,7 +325,7 @@ fn t1_l1_a_target_that_is_slow_to_open_is_heard_and_has_a_lease_all_the_same() {
 }
 
 #[test]
-fn t1_the_target_waits_for_its_marker_beside_an_older_agent() {
+fn t1_the_target_waits_for_its_marker_beside_a_voter_that_has_not_saved_it_as_a_target() {
     let mut node = leader_that_hears("n2");
     hand_over(&mut node, Some("n2"));
     assert!(node.core.target_may_open_early());

@@ -46,7 +46,7 @@ fn t5_a_leader_yields_only_to_a_node_that_can_open() {
 }
 
 #[test]
-fn t5_doubtful_nodes_and_older_agents_need_every_voter() {
+fn t5_doubtful_nodes_need_every_voter() {
     let mut node = Node::elected(2, three(), RECEIVED);
     node.step(backlog(false));
     assert!(!yields_after(&mut node, Report { trusted: false, ..ready("n2") }));
