@@ -147,9 +147,8 @@ impl Identity {
             .map_err(crypto)?;
         client.alpn_protocols = vec![ALPN.to_vec()];
         client.resumption = Resumption::disabled();
-        // Offer both protocols. An older agent selects HTTP.
         let mut link = client.clone();
-        link.alpn_protocols.clone_from(&server.alpn_protocols);
+        link.alpn_protocols = vec![messages::ALPN.to_vec()];
         let mut probe = client.clone();
         probe.alpn_protocols.push(PROBE_ALPN.to_vec());
 

@@ -61,7 +61,7 @@ impl Link {
             queue: Mutex::default(),
             wake: Notify::new(),
         });
-        let task = tokio::spawn(Sender { shared: shared.clone(), open: None, is_http_only: false }.run());
+        let task = tokio::spawn(Sender { shared: shared.clone(), open: None }.run());
         Self { shared, task: task.abort_handle() }
     }
 
@@ -111,8 +111,6 @@ impl Shared {
 struct Sender {
     shared: Arc<Shared>,
     open: Option<LinkConnection>,
-    /// The peer is an older agent that accepts messages only as HTTP calls.
-    is_http_only: bool,
 }
 
 struct LinkConnection {
@@ -149,18 +147,17 @@ impl Sender {
             self.close(why);
         }
         let Some(message) = shared.queue().pop_front() else { return Ok(()) };
-        if self.open.is_none() && !(self.is_http_only && pool.has_idle()) {
-            // The connection and TLS futures are large, so they are boxed.
-            self.open = Box::pin(LinkConnection::connect(pool, &shared, message.until)).await?;
-            self.is_http_only = self.open.is_none();
-            if Instant::now() >= message.until {
-                return Ok(());
+        let open = match &mut self.open {
+            Some(open) => open,
+            closed => {
+                // The connection and TLS futures are large, so they are boxed.
+                let open =
+                    closed.insert(Box::pin(LinkConnection::connect(pool, &shared, message.until)).await?);
+                if Instant::now() >= message.until {
+                    return Ok(());
+                }
+                open
             }
-        }
-        let Some(open) = &mut self.open else {
-            let left = message.until.saturating_duration_since(Instant::now());
-            let call = shared.client.call_bytes(&shared.peer, &shared.path, message.body, left);
-            return call.await.map(drop);
         };
         if let Err(error) = open.write(message, &shared).await {
             self.close(&error.to_string());
@@ -192,19 +189,14 @@ async fn confirmation(open: Option<&mut LinkConnection>) -> io::Result<()> {
 }
 
 impl LinkConnection {
-    /// Returns `None` if the peer supports only HTTP. The connection then goes to the pool.
-    async fn connect(pool: Arc<Pool>, shared: &Shared, until: Instant) -> Result<Option<Self>, ChannelError> {
+    async fn connect(pool: Arc<Pool>, shared: &Shared, until: Instant) -> Result<Self, ChannelError> {
         let progress = Progress::new();
         let handshake_until = deadline_after(Instant::now(), shared.deadline);
         let work = async {
             let mut dialed = pool.dial(Purpose::Link, &progress).await?;
-            if dialed.stream.get_ref().1.alpn_protocol() != Some(messages::ALPN) {
-                pool.keep(pool.start_http(dialed).await?);
-                return Ok(None);
-            }
             let written = dialed.stream.write_all(&messages::frame(shared.path.as_bytes())).await;
             written.map_err(|error| ChannelError::from_io(&pool.endpoint, pool.naming, &error))?;
-            Ok(Some(dialed))
+            Ok(dialed)
         };
         let dialed = {
             let mut work = pin!(work);
@@ -215,15 +207,9 @@ impl LinkConnection {
                 dialed => dialed,
             }
         };
-        let dialed =
+        let Dialed { stream, address } =
             dialed.map_err(|_| pool.unreachable("the connection attempt timed out".to_owned()))??;
-        Ok(dialed.map(|Dialed { stream, address }| Self {
-            stream,
-            address,
-            pool,
-            confirmation_request: None,
-            unconfirmed: Default::default(),
-        }))
+        Ok(Self { stream, address, pool, confirmation_request: None, unconfirmed: Default::default() })
     }
 
     fn close_reason(&self, pool: &Arc<Pool>, deadline: Duration) -> Option<&'static str> {

@@ -30,7 +30,7 @@ impl OutdatedName {
         let (ip, requests) = (IpAddr::from(Ipv4Addr::new(127, 0, 119, octet)), self.requests.clone());
         let handler = move |_: Incoming| {
             requests.send(ip).unwrap();
-            async { Outgoing::text(404, "an older agent has no such path") }
+            async { Outgoing::text(404, "there is no such path") }
         };
         let address = SocketAddr::new(ip, self.listener.local_addr().unwrap().port());
         self.servers.push(Server::bind(address, identity, Limits::default(), Arc::new(handler)).unwrap());

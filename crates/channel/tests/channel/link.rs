@@ -198,26 +198,6 @@ async fn reconnects_after_renewal_and_closes_on_drop() {
 }
 
 #[tokio::test]
-async fn falls_back_to_http_until_peer_is_upgraded() {
-    let mut raw = Raw::new("127.0.106.7", "http/1.1", LONG).await;
-    (1..=3).for_each(|number| raw.link.send(message(number)));
-    let mut older = raw.accept().await;
-    for number in 1..=3 {
-        let mut got = Vec::new();
-        while !got.ends_with(format!("\r\n\r\n{number}").as_bytes()) {
-            got.push(timeout(LONG, older.read_u8()).await.unwrap().unwrap());
-        }
-        assert!(got.starts_with(b"POST /peer HTTP/1.1\r\n"));
-        older.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}").await.unwrap();
-    }
-    older.shutdown().await.unwrap();
-    assert!(timeout(LONG, older.read_u8()).await.unwrap().is_err());
-    raw.acceptor = raw.ca.raw_acceptor_of(&raw.ca.issue("newer", &["127.0.106.7"]), &[LINK, "http/1.1"]);
-    raw.link.send(message(4));
-    raw.accept_with(&["/peer", "4", "?"]).await;
-}
-
-#[tokio::test]
 async fn a_server_confirms_and_ends_a_link_that_breaks_a_limit() {
     let (ca, addr) = (OwnCa::new(), free_addr("127.0.106.8"));
     let issued = ca.issue("node", &["127.0.106.8"]);
