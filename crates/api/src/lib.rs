@@ -22,7 +22,6 @@ mod history;
 mod import;
 mod job;
 mod kept;
-mod legacy;
 mod maintenance;
 mod majority;
 mod metadata;

@@ -120,7 +120,8 @@ impl ReportHead {
     /// Returns the original cause of the outage, if this report only blames an intermediate leader that never served.
     fn first_cause(&self, all: &[ReportHead]) -> Option<String> {
         let old = self.old_primary.as_ref().filter(|_| self.kind == ReportKind::Failover)?;
-        let blames_old = |report: &&ReportHead| report.is_caused_by(old);
+        let blames_old =
+            |report: &&ReportHead| report.trigger.as_ref().is_some_and(|it| it.leader.as_ref() == Some(old));
         if blames_old(&self) {
             return None;
         }
@@ -155,7 +156,10 @@ mod tests {
             outage_at_most_ms: None,
             part_of: None,
             outage_cause: None,
-            trigger: None,
+            trigger: Some(crate::Trigger {
+                code: crate::CauseCode::LeaderLost,
+                leader: Some(NodeId::new(OLD)),
+            }),
         }
     }
 

@@ -203,7 +203,7 @@ pub struct Refusal {
     /// The node to ask instead, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ask: Option<NodeId>,
-    /// The same request may succeed in a moment. Read it with [`Refusal::is_transient`].
+    /// The same request may succeed in a moment.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub transient: bool,
 }
@@ -217,10 +217,14 @@ impl Refusal {
         Refusal { what: what.into(), hint: hint.into(), ask: None, transient: false }
     }
 
-    /// Creates a refusal that callers retry. Released programs recognize it by the start of `hint`: see
-    /// `frozen_phrases.txt`.
+    /// Creates a refusal that callers retry.
     pub fn transient(what: impl Into<String>, hint: impl Into<String>) -> Refusal {
         Refusal { transient: true, ..Refusal::new(what, hint) }
+    }
+
+    /// Returns whether the same request may succeed in a moment.
+    pub fn is_transient(&self) -> bool {
+        self.transient
     }
 }
 

@@ -28,7 +28,7 @@ pub struct Report {
     pub quarantined: GtidSet,
     /// The operator's remaining tasks.
     pub todo: Vec<String>,
-    /// The code of each entry of `todo`. Agents of version 0.1 do not send it.
+    /// The code of each entry of `todo`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub todo_codes: Vec<TaskCode>,
     /// This node's events during the failover, oldest first; may be truncated.
@@ -45,14 +45,12 @@ pub struct Report {
 impl Report {
     /// Appends a task for the operator.
     pub fn add_task(&mut self, code: TaskCode, text: String) {
-        self.decode_tasks();
         self.todo_codes.push(code);
         self.todo.push(text);
     }
 
     /// Removes the tasks with this code.
     pub fn remove_tasks(&mut self, code: TaskCode) {
-        self.decode_tasks();
         let tasks = self.todo_codes.drain(..).zip(self.todo.drain(..));
         (self.todo_codes, self.todo) = tasks.filter(|(other, _)| *other != code).unzip();
     }
@@ -90,7 +88,7 @@ pub struct ReportHead {
     pub took_ms: f64,
     /// The cause, as a sentence.
     pub cause: String,
-    /// The same cause for programs. Agents of version 0.1 do not send it.
+    /// The same cause for programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
     /// The previous primary.

@@ -177,6 +177,16 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// Returns the first warning with this code.
+    pub fn warning(&self, code: Code) -> Option<Warning> {
+        self.findings.iter().find(|warning| warning.code == code).cloned()
+    }
+
+    /// Returns whether the node has a warning with one of these codes.
+    pub fn warns_of(&self, codes: &[Code]) -> bool {
+        self.findings.iter().any(|warning| codes.contains(&warning.code))
+    }
+
     /// The address to give to applications. It is that of mysqld only without a client port, because a direct
     /// connection to MariaDB can hear OK for a commit that no replica has.
     pub fn address_for_applications(&self) -> &str {

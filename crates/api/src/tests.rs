@@ -1,6 +1,6 @@
 //! Tests compatibility with the messages, stored reports and phrases of released versions.
 
-use crate::{CauseCode, Event, EventCode, Refusal, Report, TaskCode};
+use crate::{Event, EventCode};
 use serde_json::{Value, json};
 use std::path::Path;
 use xenon_election::Message;
@@ -61,58 +61,15 @@ fn election_messages_match_the_first_release() {
 }
 
 #[test]
-fn classifies_legacy_causes() {
-    for (sentence, code) in [
-        ("no leader is known", "start"),
-        ("leader 10.0.0.2:8801 of term 4 is not heard any more", "leader-lost"),
-        ("nothing heard of leader mysqld-1:8801", "leader-lost"),
-        ("handover: all transactions of the old primary are applied", "handover"),
-        ("10.0.0.2:8801 hands over: cluster switchover, asked by root (http 10.0.0.9)", "handover"),
-        ("10.0.0.2:8801 hands over by itself", "handover"),
-        ("10.0.0.2:8801 cannot serve any more: mysqld has died", "mysqld"),
-        ("10.0.0.2:8801 cannot serve any more: its disk is full", "told"),
-        ("10.0.0.2:8801 found this node ahead of itself", "told"),
-        ("requested by 10.0.0.2:8801", "told"),
-        ("mysqld has died", "mysqld"),
-        ("the data folder is gone", "other"),
-    ] {
-        assert_eq!(CauseCode::from_legacy(sentence).word(), code, "{sentence}");
-    }
+fn an_event_may_have_a_code_from_a_later_release() {
+    let event =
+        json!({"seq": 1, "unix_ms": 1, "node": "a:1", "kind": "handover", "code": "added-later", "text": ""});
+    assert_eq!(serde_json::from_value::<Event>(event).unwrap().code, Some(EventCode::Other));
 }
 
-#[test]
-fn codes_override_text_and_may_be_unknown() {
-    let code = |code: Value, text: &str| {
-        let event =
-            json!({"seq": 1, "unix_ms": 1, "node": "a:1", "kind": "handover", "code": code, "text": text});
-        serde_json::from_value::<Event>(event).unwrap().handover_code()
-    };
-    assert_eq!(code(Value::Null, "handover to b:1 given up: x"), Some(EventCode::HandoverAborted));
-    assert_eq!(code(json!("handover-aborted"), "any text"), Some(EventCode::HandoverAborted));
-    assert_eq!(code(json!("added-later"), "given up"), Some(EventCode::Other));
-
-    let is_transient = |refusal| serde_json::from_value::<Refusal>(refusal).unwrap().is_transient();
-    assert!(is_transient(json!({"what": "", "cure": "wait until it has ended"})));
-    assert!(is_transient(json!({"what": "", "cure": "any text", "transient": true})));
-    assert!(!is_transient(json!({"what": "", "cure": "any text"})));
-}
-
-#[test]
-fn amends_the_tasks_of_a_legacy_report() {
-    let report = json!({"id": "1", "node": "b:1", "kind": "failover", "outcome": "promoted", "term": 2,
-        "began_unix_ms": 1, "took_ms": 1.0, "cause": "", "evidence": [], "votes": [], "phases": [], "rescued": "",
-        "rescue_failed": "", "quarantined": "", "events": [],
-        "todo": ["a:1 is away or its server is down: x", "nothing urgent: x"]});
-    let mut report: Report = serde_json::from_value(report).unwrap();
-    report.add_task(TaskCode::Other, "new".to_owned());
-    report.remove_tasks(TaskCode::OldPrimaryAway);
-    assert_eq!(report.todo, ["nothing urgent: x", "new"]);
-    assert_eq!(report.todo_codes, [TaskCode::ReviewQuarantine, TaskCode::Other]);
-}
-
-/// Returns the Rust code at `path`, without comments, tests and the legacy decoder.
+/// Returns the Rust code at `path`, without comments and tests.
 fn product_code(path: &Path) -> String {
-    if ["tests", "legacy", "frozen_phrases"].iter().any(|name| path.file_stem().unwrap() == *name) {
+    if ["tests", "frozen_phrases"].iter().any(|name| path.file_stem().unwrap() == *name) {
         return String::new();
     }
     if path.is_dir() {

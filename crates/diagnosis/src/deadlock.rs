@@ -25,7 +25,7 @@ impl Cluster<'_> {
     /// Without a leader, `resume` lets only one node campaign (T4), so it should run on a node that can win.
     fn paused_election(&self, survivors: Option<&Survivors>) -> Option<NoPrimary> {
         let best = survivors.and_then(|survivors| survivors.best(None));
-        let paused = self.statuses().filter(|status| status.unfit_cause() == Some(Code::Paused));
+        let paused = self.statuses().filter(|status| status.unfit_code == Some(Code::Paused));
         let node = &paused.min_by_key(|status| Some(&status.id) != best)?.id;
         let place = if node.as_str() == self.local { String::new() } else { format!(" on {node}") };
         let text = format!(

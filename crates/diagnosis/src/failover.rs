@@ -111,7 +111,7 @@ impl Cluster<'_> {
         let replication = status.mysql.replication.as_ref();
         let applier_stopped =
             replication.is_some_and(|it| !it.sql_running) || status.warns_of(&[Code::ApplierStopped]);
-        match status.unfit_cause() {
+        match status.unfit_code {
             _ if status.cluster.is_none() || self.is_foreign(status) => (Nothing, "is not in this cluster"),
             _ if member.standing != Standing::Voter => (Nothing, "is not a voter"),
             Some(Code::Disabled) => (Nothing, "is disabled"),
@@ -153,7 +153,7 @@ impl Cluster<'_> {
 
 fn lacks_rows(status: &NodeStatus) -> bool {
     status.warns_of(&[Code::UnloggedData, Code::TablesDiffer])
-        || status.unfit_cause() == Some(Code::PossibleLoss)
+        || status.unfit_code == Some(Code::PossibleLoss)
         || status.mysql.replication.as_ref().is_some_and(|it| !it.left_out.is_empty())
 }
 

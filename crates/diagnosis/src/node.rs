@@ -328,7 +328,7 @@ fn repair(status: &NodeStatus, text: &str, outage: bool) -> Warning {
 }
 
 fn unfit(status: &NodeStatus, why: &str) -> Option<Warning> {
-    let code = status.unfit_cause()?;
+    let code = status.unfit_code?;
     let warning = code.warning(format!("may not lead: {why}"));
     match code {
         Code::Disabled => Some(warning.with_command(Command::Enable)),
@@ -345,7 +345,7 @@ fn delay_note(status: &NodeStatus) -> Option<Warning> {
          delay, and applies its relay logs first",
         text::span(delay_s)
     );
-    (status.unfit_cause() != Some(Code::CannotLead)).then(|| Code::ReplicationDelayed.warning(text))
+    (status.unfit_code != Some(Code::CannotLead)).then(|| Code::ReplicationDelayed.warning(text))
 }
 
 /// I5: a service address is on the primary and nowhere else. The agent reports a failed move itself.

@@ -36,7 +36,7 @@ pub enum Symptom<'a> {
 /// Returns the symptoms in a node's status.
 pub fn symptoms(status: &NodeStatus) -> Vec<Symptom<'_>> {
     let mysql = &status.mysql;
-    let warnings = || status.typed_warnings().into_owned().into_iter().map(Symptom::Warning);
+    let warnings = || status.findings.iter().cloned().map(Symptom::Warning);
     if let Some(maintenance) = status.own_maintenance().filter(|_| !status.leads()) {
         let text = text::maintenance(maintenance, status.suppressed.len());
         return std::iter::once(Symptom::Maintenance(text)).chain(warnings()).collect();
@@ -48,11 +48,11 @@ pub fn symptoms(status: &NodeStatus) -> Vec<Symptom<'_>> {
     let mut found = Vec::new();
     if status.cluster.is_some() && !status.members.iter().any(|member| member.id == status.id) {
         found.extend((!status.warns_of(&[Code::EndpointChanged])).then_some(Symptom::Removed));
-    } else if !status.errant.is_empty() && status.unfit_cause() != Some(Code::Disabled) {
+    } else if !status.errant.is_empty() && status.unfit_code != Some(Code::Disabled) {
         found.push(Symptom::Errant(&status.errant));
     } else if let Some(why) = status.unfit.as_deref().filter(|_| status.state != NodeState::Idle) {
         // A pause is also among the warnings.
-        if status.unfit_cause() != Some(Code::Paused) {
+        if status.unfit_code != Some(Code::Paused) {
             found.push(Symptom::Unfit(why));
         }
     }

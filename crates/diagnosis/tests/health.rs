@@ -38,14 +38,19 @@ fn codes(health: &Health) -> Vec<Code> {
     health.findings.iter().map(|finding| finding.code).collect()
 }
 
+fn set_unfit(status: &mut NodeStatus, code: Code, text: &str) {
+    status.unfit = Some(text.to_owned());
+    status.unfit_code = Some(code);
+}
+
 #[test]
 fn counts_candidates_votes_and_acknowledgements() {
     type Fault = fn(&mut NodeStatus);
     // Each fault with the number of affected replicas that blocks a failover among three and among five nodes.
     let table: [(Fault, [usize; 2]); 6] = [
         (|it| it.mysql.replication.as_mut().unwrap().sql_running = false, [2, 4]),
-        (|it| it.unfit = Some("it is a delayed replica".to_owned()), [2, 4]),
-        (|it| it.unfit = Some("it is disabled".to_owned()), [1, 2]),
+        (|it| set_unfit(it, Code::CannotLead, "it is a delayed replica"), [2, 4]),
+        (|it| set_unfit(it, Code::Disabled, "it is disabled"), [1, 2]),
         (|it| it.possible_loss = Some("the host rebooted".to_owned()), [1, 2]),
         (|it| it.mysql.alive = false, [1, 2]),
         (|it| it.repair = Some("rebuilding".to_owned()), [1, 2]),

@@ -2,7 +2,7 @@
 
 use crate::{Agents, Failure, Outcome, REQUEST_TIMEOUT, Wait, ask, status};
 use std::time::Duration;
-use xenon_api::{Event, EventCode, NodeStatus, Request, Response};
+use xenon_api::{Event, EventCode, EventKind, NodeStatus, Request, Response};
 
 /// The time that the target of a handover gets to become writable.
 pub const WRITABLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -42,8 +42,8 @@ pub async fn wait_for_primary(
             let events = events(agents, leader, seen).await.unwrap_or_default();
             seen = events.last().map_or(seen, |event| event.seq);
             // A waiting switchover may have aborted earlier handovers.
-            let last = events.iter().rev().find_map(|event| Some((event.handover_code()?, &event.text)));
-            if let Some((EventCode::HandoverAborted, text)) = last {
+            let last = events.iter().rfind(|event| event.kind == EventKind::Handover && event.code.is_some());
+            if let Some(Event { code: Some(EventCode::HandoverAborted), text, .. }) = last {
                 return Err(Failure::new(format!("{leader}: {text}")).hint(
                     "correct the cause above, and repeat the switchover; xenoncli status shows every node",
                 ));

@@ -134,7 +134,7 @@ async fn remove_replaced(
 
 /// Returns a member's reasons for not forming the cluster, which include the obstacles to an import.
 pub(crate) fn formation_reasons(status: &NodeStatus) -> impl Iterator<Item = String> {
-    let warnings = status.typed_warnings().to_vec();
+    let warnings = status.findings.clone();
     warnings
         .into_iter()
         .filter(|it| [Code::FormationWaiting, Code::FormationRefused].contains(&it.code))

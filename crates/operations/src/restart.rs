@@ -103,8 +103,9 @@ impl<'a, A: Agents> Restarter<'a, A> {
         let node = self.maintained.as_ref().map(|(node, _)| node);
         let maintained = answers.iter_mut().filter(|answer| node == Some(&answer.id));
         for status in maintained.filter_map(|answer| answer.status.as_deref_mut().ok()) {
-            if status.unfit_cause() == Some(Code::Maintenance) {
+            if status.unfit_code == Some(Code::Maintenance) {
                 status.unfit = None;
+                status.unfit_code = None;
             }
             status.maintenance.clear();
         }

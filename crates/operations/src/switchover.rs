@@ -62,10 +62,8 @@ pub async fn switch_over(
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let request = Request::Switchover { target: target.clone(), dry_run: false, wait_ms };
         match agents.call(leader, request, REQUEST_TIMEOUT + wait.max(SWITCHOVER_CATCH_UP)).await? {
-            Reply::Ok(done @ Response::Done { .. }) => {
-                let target = target
-                    .or_else(|| done.switchover_target())
-                    .ok_or_else(|| Failure::unexpected_response(leader))?;
+            Reply::Ok(Response::Done { target: chosen, .. }) => {
+                let target = target.or(chosen).ok_or_else(|| Failure::unexpected_response(leader))?;
                 let bound = handover::WRITABLE_TIMEOUT;
                 handover::wait_for_primary(agents, target.as_str(), Some((leader, seen)), bound).await?;
                 return Ok(SwitchedOver { target, took: begun.elapsed() });

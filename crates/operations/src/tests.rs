@@ -107,8 +107,8 @@ fn detects_blockers() {
         }];
     };
     type Change = Box<dyn Fn(&mut NodeStatus)>;
-    let warning = |text: &'static str| -> Change {
-        Box::new(move |status: &mut NodeStatus| status.warnings = vec![text.to_owned()])
+    let warning = |code: Code, text: &'static str| -> Change {
+        Box::new(move |status: &mut NodeStatus| status.findings = vec![code.warning(text)])
     };
     fn replication(status: &mut NodeStatus) -> &mut ReplicationStatus {
         status.mysql.replication.as_mut().expect("a replica")
@@ -117,8 +117,8 @@ fn detects_blockers() {
     let table: Vec<(usize, Change, &str, bool)> = vec![
         (0, Box::new(|status| status.state = NodeState::Follower), "there was an election", false),
         (0, Box::new(|status| status.mysql.writable = false), "does not take writes", true),
-        (1, warning("the cluster is paused: nobody is elected"), "paused", false),
-        (0, warning("DEGRADED: x; commits wait for no replica"), "DEGRADED", true),
+        (1, warning(Code::Paused, "the cluster is paused: nobody is elected"), "paused", false),
+        (0, warning(Code::Degraded, "DEGRADED: x; commits wait for no replica"), "DEGRADED", true),
         (1, Box::new(maintenance), "is in maintenance until 15:00", false),
         (1, Box::new(job), "is busy with a backup", false),
         (1, Box::new(|status| status.repair = Some("37 %".to_owned())), "repairs its data", false),

@@ -196,16 +196,12 @@ pub(super) async fn report(app: App, PathParam(id): PathParam) -> Answer {
     }
     let agent_client = &app.inner.agent_client;
     let request = Request::Report { id };
-    if let Ok(AgentResponse::Report(mut report)) =
-        agent_client.here(request.clone(), WHO, STATUS_TIMEOUT).await
-    {
-        report.decode_tasks();
+    if let Ok(AgentResponse::Report(report)) = agent_client.here(request.clone(), WHO, STATUS_TIMEOUT).await {
         return Ok(json(&report));
     }
     let own = agent_client.status().await?;
     for answer in agent_client.others(&own, &request, WHO).await.into_values() {
-        if let Ok(AgentResponse::Report(mut report)) = answer {
-            report.decode_tasks();
+        if let Ok(AgentResponse::Report(report)) = answer {
             return Ok(json(&report));
         }
     }

@@ -1,6 +1,7 @@
 //! Stores events and reports in files of bounded size and number. A dedicated thread writes them, so a hung or full
 //! disk does not delay the agent. Entries are then dropped, with a warning.
 
+use super::report_migration::{migrate, migrate_head};
 use super::unsynced::Unsynced;
 use crate::log::recv_batched;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -347,7 +348,7 @@ impl StoreReader {
         let files = report_files(&self.meta.join(REPORTS_DIR)).unwrap_or_default();
         for path in files.iter().rev().take(REPORTS_MAX) {
             match read_report(path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
-                Ok(head) => found.heads.push(head),
+                Ok(head) => found.heads.push(migrate_head(head)),
                 Err(error) => found.damaged.push(format!("{}: {error}", path.display())),
             }
         }
@@ -361,7 +362,7 @@ impl StoreReader {
             let bytes = read_report(path).ok()?;
             // Parse only the summary first, because most reports do not match.
             let is_match = serde_json::from_slice(&bytes).is_ok_and(|head| filter_fn(&head));
-            if is_match { serde_json::from_slice(&bytes).ok() } else { None }
+            if is_match { serde_json::from_slice(&bytes).ok().map(migrate) } else { None }
         })
     }
 
@@ -372,7 +373,7 @@ impl StoreReader {
             return Ok(None);
         }
         match read_report(&self.meta.join(REPORTS_DIR).join(format!("{id}.json"))) {
-            Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
+            Ok(bytes) => Ok(Some(migrate(serde_json::from_slice(&bytes)?))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }

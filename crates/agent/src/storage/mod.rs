@@ -6,6 +6,7 @@ pub(crate) mod event_files;
 pub(crate) mod events;
 pub(crate) mod notes;
 pub(crate) mod record;
+mod report_migration;
 mod reports;
 mod saver;
 mod unsynced;

@@ -180,7 +180,7 @@ pub(super) mod tests {
             outage_at_most_ms: None,
             part_of: None,
             outage_cause: None,
-            trigger: None,
+            trigger: Some(xenon_api::Trigger::default()),
         };
         Report {
             head,

@@ -76,7 +76,7 @@ fn merge_explanations(all: Vec<Explanation>, local: &str) -> Option<Explanation>
             *node = NodeExplanation { heard_ms_ago: node.heard_ms_ago, ..own.clone() };
         } else if !node.leads {
             // Only the node itself knows whether S3 restricts its vote.
-            let more = own.restriction().filter(|line| !node.why.contains(line)).cloned();
+            let more = own.vote_restriction.clone().filter(|line| !node.why.contains(line));
             node.why.extend(more);
         }
     }

@@ -4,7 +4,7 @@ use super::*;
 use crate::failure::Failure;
 use crate::warnings::{lines as warnings, no_primary};
 use xenon_api::{
-    AgentDown, BackupStatus, CopyMethod, Counters, GivenCopy, MemberStatus, MysqlStatus, MysqldStatus,
+    AgentDown, BackupStatus, Code, CopyMethod, Counters, GivenCopy, MemberStatus, MysqlStatus, MysqldStatus,
     NodeState, PurgeStatus, ReplicationStatus,
 };
 use xenon_election::{NodeId, Rejoin, Standing};
@@ -118,6 +118,16 @@ fn replica() -> NodeStatus {
     status
 }
 
+fn set_unfit(status: &mut NodeStatus, code: Code, text: &str) {
+    status.unfit = Some(text.to_owned());
+    status.unfit_code = Some(code);
+}
+
+fn warn(status: &mut NodeStatus, code: Code, text: &str) {
+    status.warnings.push(text.to_owned());
+    status.findings.push(code.warning(text));
+}
+
 fn crashed() -> NodeStatus {
     let mut status = primary();
     status.id = NodeId::from("10.0.0.3:8801");
@@ -125,7 +135,7 @@ fn crashed() -> NodeStatus {
     status.leader = None;
     status.mysqld = MysqldStatus { last_error: "killed by signal 9".to_owned(), ..MysqldStatus::default() };
     status.mysql = MysqlStatus::default();
-    status.unfit = Some("its mysqld does not answer".to_owned());
+    set_unfit(&mut status, Code::CannotLead, "its mysqld does not answer");
     status
 }
 
@@ -287,8 +297,12 @@ fn lists_warnings_below_the_table() {
     let mut invalid = replica();
     invalid.state = NodeState::Invalid;
     invalid.errant = set("5e11fa47-71ca-11e1-9e33-c80aa9429562:7");
-    invalid.unfit = Some("it has errant transactions: 5e11fa47-71ca-11e1-9e33-c80aa9429562:7".to_owned());
-    invalid.warnings = vec!["its replication account is missing".to_owned()];
+    set_unfit(
+        &mut invalid,
+        Code::ErrantTransactions,
+        "it has errant transactions: 5e11fa47-71ca-11e1-9e33-c80aa9429562:7",
+    );
+    warn(&mut invalid, Code::ReplicationAccount, "its replication account is missing");
     let mut foreign = primary();
     foreign.id = NodeId::from("10.0.0.5:8801");
     foreign.members = vec![voter("10.0.0.5:8801")];
@@ -297,10 +311,10 @@ fn lists_warnings_below_the_table() {
     idle.id = NodeId::from("10.0.0.6:8801");
     idle.state = NodeState::Idle;
     idle.members.push(voter("10.0.0.6:8801"));
-    idle.unfit = Some("it is no voter".to_owned());
+    set_unfit(&mut idle, Code::NeverLeads, "it is no voter");
     let mut left = primary();
     left.id = NodeId::from("10.0.0.7:8801");
-    left.unfit = Some("it is no voter".to_owned());
+    set_unfit(&mut left, Code::NeverLeads, "it is no voter");
     let mut answers = answers();
     answers[1] = there(invalid);
     answers.extend([there(foreign), there(idle), there(left)]);
@@ -335,7 +349,7 @@ fn hides_faults_under_repair() {
     status.errant = set("3e11fa47-71ca-11e1-9e33-c80aa9429562:9");
     status.repair =
         Some("rebuilding itself from 10.0.0.1:8801: copy, 37 of 82 MiB, about 12 s left".to_owned());
-    status.warnings = vec!["the cluster is paused".to_owned()];
+    warn(&mut status, Code::Paused, "the cluster is paused");
     let told = warnings("10.0.0.1:8801", &[there(primary()), there(status)]);
     assert_eq!(
         told,

@@ -68,7 +68,7 @@ pub fn server_down_hint(status: &NodeStatus) -> &'static str {
 
 /// The node's own warnings that no other check has found.
 pub fn warnings(status: &NodeStatus, found: &mut Findings) {
-    for warning in status.typed_warnings().iter().take(WARNINGS_MAX) {
+    for warning in status.findings.iter().take(WARNINGS_MAX) {
         // The subject of these warnings is the name of the check that reports the same problem.
         let is_duplicate = matches!(warning.code, Code::UnsafeSetting | Code::ForeignReplica)
             && found.0.iter().any(|(check, level, ..)| *level != Level::Ok && *check == warning.subject);

@@ -467,7 +467,7 @@ fn on_timeout_now(
     if steps_down {
         let code = planned.then_some(CauseCode::Handover).or(details.cause);
         let leader = details.about.as_ref().unwrap_or(from);
-        out.begin_trace(code.unwrap_or_else(|| CauseCode::from_legacy(&cause)), Some(leader), &cause);
+        out.begin_trace(code.unwrap_or_default(), Some(leader), &cause);
     }
     let now = cx.unix_ms;
     let served_unix_ms = details.served_ms_ago.map(|ago| now.saturating_sub(ago));

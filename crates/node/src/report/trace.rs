@@ -142,7 +142,7 @@ pub fn timing_of(report: &Report) -> TimingStatus {
         term: head.term,
         unix_ms: head.began_unix_ms.saturating_add(head.took_ms as u64),
         cause: head.cause.clone(),
-        cause_code: Some(head.cause_code()),
+        cause_code: head.trigger.as_ref().map(|trigger| trigger.code),
         outage_ms: head.outage_at_most_ms,
         phases: report.phases.iter().map(|phase| (phase.name.clone(), phase.at_ms)).collect(),
     }

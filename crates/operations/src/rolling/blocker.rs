@@ -50,7 +50,7 @@ impl Unfit {
     fn is_intended(&self, status: &NodeStatus) -> bool {
         match self {
             Unfit::AtStart(reasons) => reasons.get(status.id.as_str()) == status.unfit.as_ref(),
-            Unfit::AllButDoubt => status.unfit_cause() != Some(Code::PossibleLoss),
+            Unfit::AllButDoubt => status.unfit_code != Some(Code::PossibleLoss),
         }
     }
 }

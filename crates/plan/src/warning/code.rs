@@ -9,7 +9,7 @@ macro_rules! codes {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum Code {
             $($(#[$doc])* #[serde(rename = $name)] $variant,)*
-            /// A code from a newer agent, or a warning from an agent that sends only text.
+            /// A code from a newer agent.
             #[serde(rename = "other", other)]
             Other,
         }

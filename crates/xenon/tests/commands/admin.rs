@@ -288,7 +288,8 @@ fn a_check_up_of_all_nodes() {
 #[test]
 fn one_frame_of_the_live_view() {
     let mut stage = Stage::cluster(2);
-    stage.agents[1].set(|status| status.warnings = vec!["something is \x1b[31m wrong".to_owned()]);
+    stage.agents[1]
+        .set(|status| crate::fixture::warn(status, xenon_api::Code::Other, "something is \x1b[31m wrong"));
     stage.agents[0].event(xenon_api::EventKind::Election, "this node leads in term 5");
     let outcome = stage.run(0, "top");
     assert_eq!(outcome.code, 0, "{outcome:?}");

@@ -61,7 +61,7 @@ fn a_change_that_has_not_settled_is_waited_for() {
     stage.agents[0].script(move |request, _| {
         attempts += usize::from(matches!(request, Request::ClusterAdd { .. }));
         let early = matches!(request, Request::ClusterAdd { .. }) && attempts < 3;
-        early.then(|| refused("the last change of members has not settled", Refusal::LATER, None))
+        early.then(|| Reply::retry_later("the last change of members has not settled"))
     });
     let outcome = stage.run(0, &format!("cluster add {}", stage.ids()[1]));
     assert_eq!(outcome.code, 0, "{outcome:?}");

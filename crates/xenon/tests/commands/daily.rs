@@ -36,7 +36,7 @@ fn hands_over(stage: &Stage) {
         };
         Some(match dry_run {
             true => xenon_api::Reply::Ok(Response::Switchover(plan)),
-            false => crate::fixture::done(&format!("handing over to {target}")),
+            false => crate::fixture::handing_over(&target),
         })
     });
     stage.agents[1].set(|status| {

@@ -10,8 +10,9 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use xenon_api::{
-    BackupStatus, Call, Counters, Event, EventKind, EventPage, MemberStatus, MysqlStatus, MysqldStatus,
-    NodeState, NodeStatus, PATH_CALL, PurgeStatus, Refusal, ReplicationStatus, Reply, Request, Response,
+    BackupStatus, Call, Code, Counters, Event, EventCode, EventKind, EventPage, MemberStatus, MysqlStatus,
+    MysqldStatus, NodeState, NodeStatus, PATH_CALL, PurgeStatus, Refusal, ReplicationStatus, Reply, Request,
+    Response,
 };
 use xenon_channel::{CLI_NAME, Identity, Incoming, Limits, Outgoing, Server};
 use xenon_election::{NodeId, Rejoin, Standing};
@@ -67,7 +68,7 @@ impl Agent {
     /// Adds an event with the given time.
     pub(crate) fn event_at(&self, unix_ms: u64, kind: EventKind, text: &str) {
         let mut state = self.state();
-        push_event(&mut state, kind, text);
+        push_event(&mut state, kind, None, text);
         if let Some(event) = state.events.last_mut() {
             event.unix_ms = unix_ms;
         }
@@ -75,23 +76,19 @@ impl Agent {
 
     /// Adds an event.
     pub(crate) fn event(&self, kind: EventKind, text: &str) {
-        push_event(&mut self.state(), kind, text);
+        push_event(&mut self.state(), kind, None, text);
+    }
+
+    /// Adds the event of an aborted handover.
+    pub(crate) fn abort_handover(&self, text: &str) {
+        push_event(&mut self.state(), EventKind::Handover, Some(EventCode::HandoverAborted), text);
     }
 }
 
-fn push_event(state: &mut State, kind: EventKind, text: &str) {
+fn push_event(state: &mut State, kind: EventKind, code: Option<EventCode>, text: &str) {
     let seq = state.events.len() as u64 + 1;
     let (node, text) = (state.status.id.clone(), text.to_owned());
-    state.events.push(Event {
-        seq,
-        unix_ms: 0,
-        node,
-        kind,
-        text,
-        since_start_ms: None,
-        topic: None,
-        code: None,
-    });
+    state.events.push(Event { seq, unix_ms: 0, node, kind, text, since_start_ms: None, topic: None, code });
 }
 
 fn answer(state: &mut State, request: &Request) -> Reply {
@@ -121,6 +118,20 @@ fn answer(state: &mut State, request: &Request) -> Reply {
 
 pub(crate) fn done(message: &str) -> Reply {
     Reply::done(message)
+}
+
+pub(crate) fn handing_over(target: &NodeId) -> Reply {
+    Reply::Ok(Response::Done { message: format!("handing over to {target}"), target: Some(target.clone()) })
+}
+
+pub(crate) fn warn(status: &mut NodeStatus, code: Code, text: &str) {
+    status.warnings.push(text.to_owned());
+    status.findings.push(code.warning(text));
+}
+
+pub(crate) fn set_unfit(status: &mut NodeStatus, code: Code, text: &str) {
+    status.unfit = Some(text.to_owned());
+    status.unfit_code = Some(code);
 }
 
 pub(crate) fn refused(what: &str, hint: &str, ask: Option<&NodeId>) -> Reply {
@@ -239,12 +250,17 @@ impl Stage {
         });
     }
 
-    /// As [`Stage::later`], with an event.
-    pub(crate) fn event_later(&self, place: usize, ms: u64, kind: EventKind, text: &'static str) {
+    /// Adds the event of an aborted handover, `ms` after an agent was told to do something.
+    pub(crate) fn abort_handover_later(&self, place: usize, ms: u64, text: &'static str) {
         let (state, told) = (self.agents[place].state.clone(), self.after_told(ms));
         self.runtime.spawn(async move {
             told.await;
-            push_event(&mut state.lock().unwrap(), kind, text);
+            push_event(
+                &mut state.lock().unwrap(),
+                EventKind::Handover,
+                Some(EventCode::HandoverAborted),
+                text,
+            );
         });
     }
 

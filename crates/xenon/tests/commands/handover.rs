@@ -2,7 +2,7 @@
 
 use crate::fixture::{Stage, done, lead, refused};
 use serde_json::json;
-use xenon_api::{Event, EventKind, EventPage, NodeState, Reply, Request, Response};
+use xenon_api::{Event, EventCode, EventKind, EventPage, NodeState, Reply, Request, Response};
 
 #[test]
 fn the_leader_hands_over_and_this_node_serves() {
@@ -22,12 +22,10 @@ fn the_leader_hands_over_and_this_node_serves() {
 fn a_handover_that_is_given_up_says_why() {
     let stage = Stage::cluster(2);
     // The events of an earlier handover must be ignored.
-    stage.agents[0]
-        .event(EventKind::Handover, "handover to X given up: long ago; this node stays the leader");
-    stage.event_later(
+    stage.agents[0].abort_handover("handover to X given up: long ago; this node stays the leader");
+    stage.abort_handover_later(
         0,
         700,
-        EventKind::Handover,
         "handover to Y given up: a transaction did not end; this node stays the leader",
     );
     let outcome = stage.run(1, "raft trytoleader --output json");
@@ -46,10 +44,14 @@ fn a_handover_that_is_given_up_says_why() {
 fn handover_abort_during_wait_is_not_a_failure() {
     let stage = Stage::cluster(2);
     let target = stage.ids()[1].clone();
-    let texts = ["handover to Y given up: Y is 1.1 s behind", "handing over to Y", "closing writes for Y"];
+    let texts = [
+        (EventCode::HandoverAborted, "handover to Y given up: Y is 1.1 s behind"),
+        (EventCode::HandoverProgress, "handing over to Y"),
+        (EventCode::HandoverProgress, "closing writes for Y"),
+    ];
     let mut events: Vec<Event> = (1..)
         .zip(texts)
-        .map(|(seq, text)| {
+        .map(|(seq, (code, text))| {
             let (node, text) = (stage.ids()[0].clone(), text.to_owned());
             Event {
                 seq,
@@ -59,7 +61,7 @@ fn handover_abort_during_wait_is_not_a_failure() {
                 text,
                 since_start_ms: None,
                 topic: None,
-                code: None,
+                code: Some(code),
             }
         })
         .collect();

@@ -46,7 +46,7 @@ fn a_primary_hands_over_first() {
         let hands_over = matches!(request, Request::Switchover { dry_run: false, .. });
         hands_over.then(|| {
             next(&lead);
-            done(&format!("handing over to {target}"))
+            crate::fixture::handing_over(&target)
         })
     });
     let outcome = stage.run(0, "maintenance --for 30m");

@@ -85,7 +85,9 @@ fn a_command_can_be_for_another_node() {
 fn text_uses_names_and_json_uses_endpoints() {
     let stage = shop(2);
     let ids = stage.ids();
-    stage.agents[1].set(|status| status.warnings = vec![format!("it cannot reach {}", ids[0])]);
+    stage.agents[1].set(|status| {
+        crate::fixture::warn(status, xenon_api::Code::Other, &format!("it cannot reach {}", ids[0]))
+    });
     stage.agents[0].event(EventKind::Election, &format!("{} votes for {}", ids[1], ids[0]));
 
     let status = stage.run(0, "status").out;

@@ -390,15 +390,16 @@ fn explain_merges_all_views() {
     let ids = stage.ids();
     let explanation = |by: usize| {
         let (leader, by) = (ids[0].clone(), ids[by].clone());
+        let restriction = "its vote counts only if all voters vote: a reboot";
         let nodes = ids.iter().map(|id| NodeExplanation {
-            vote_restriction: None,
+            vote_restriction: (*id == by && by != leader).then(|| restriction.to_owned()),
             node: id.clone(),
             leads: *id == leader,
             may_lead: *id != ids[2],
             why: match (*id == by, by == leader) {
                 (true, true) => vec!["it was elected in term 5".to_owned()],
                 (true, false) => {
-                    vec!["its vote counts only if all voters vote: a reboot".to_owned()]
+                    vec![restriction.to_owned()]
                 }
                 (false, true) => vec!["the leader says so".to_owned()],
                 (false, false) => vec!["only the leader observes it".to_owned()],

@@ -36,7 +36,7 @@ fn cluster() -> (Stage, Told) {
                     for (id, set) in &others {
                         set(&|status| if id == target { lead(status) } else { join(status, &ids, target) });
                     }
-                    return Some(done(&format!("handing over to {target}")));
+                    return Some(crate::fixture::handing_over(target));
                 }
                 Request::CheckGlobals { assignments } => {
                     let variables = assignments.iter().map(|one| checked(&one.name)).collect();

@@ -3,12 +3,12 @@
 //! To write them again: `XENON_UPDATE=1 cargo nextest run -p xenon status::`. Then read each of them: is what
 //! to do the first thing that one sees?
 
-use crate::fixture::{CLUSTER, Stage};
+use crate::fixture::{CLUSTER, Stage, set_unfit, warn};
 use crate::top::Terminal;
 use serde_json::json;
 use std::path::Path;
 use xenon_api::{
-    AgentDown, JobKind, JobStatus, Maintenance, NodeState, NodeStatus, Outage, PlannedSwitchover,
+    AgentDown, Code, JobKind, JobStatus, Maintenance, NodeState, NodeStatus, Outage, PlannedSwitchover,
     TimingStatus,
 };
 use xenon_election::Rejoin;
@@ -70,7 +70,7 @@ fn server_ends(status: &mut NodeStatus, error: &str) {
     error.clone_into(&mut status.mysqld.last_error);
     status.mysql.alive = false;
     status.mysql.writable = false;
-    status.unfit = Some("its mysqld does not answer".to_owned());
+    set_unfit(status, Code::CannotLead, "its mysqld does not answer");
 }
 
 #[test]
@@ -183,10 +183,10 @@ fn server_down() {
     let words = "exit code 1: [ERROR] [MY-012592] Operating system error number 13 in a file operation";
     stage.agents[1].set(|status| {
         server_ends(status, words);
-        status.warnings = vec![format!(
+        warn(status, Code::CrashLoop, &format!(
             "mysqld has ended 6 times within 15 s: a crash loop; it is started again in 297 s, or at once if you \
              run there: xenoncli mysql start. Last error: {words}"
-        )];
+        ));
     });
     shows(&stage, "server-down.txt", 4);
 }
@@ -207,7 +207,7 @@ fn all_tables_are_locked() {
     let stage = cluster(3);
     let what = "all writes wait for session 205 of dump@db1, which holds FLUSH TABLES WITH READ LOCK, for a backup \
          perhaps. They resume when it releases the lock; to end it, on the primary: KILL 205";
-    stage.agents[0].set(|status| status.warnings = vec![what.to_owned()]);
+    stage.agents[0].set(|status| warn(status, Code::WritesLocked, what));
     shows(&stage, "locked.txt", 4);
 }
 
@@ -255,9 +255,9 @@ fn paused() {
     let stage = cluster(3);
     for agent in &stage.agents {
         agent.set(|status| {
-            status.unfit = Some("the cluster is paused (end it: xenoncli cluster resume)".to_owned());
+            set_unfit(status, Code::Paused, "the cluster is paused (end it: xenoncli cluster resume)");
             let what = "nobody is elected, whatever happens (end it: xenoncli cluster resume)";
-            status.warnings = vec![format!("{}: {what}", NodeStatus::PAUSED)];
+            warn(status, Code::Paused, &format!("{}: {what}", NodeStatus::PAUSED));
         });
     }
     shows(&stage, "paused.txt", 4);
@@ -273,9 +273,9 @@ fn paused_without_a_primary() {
             status.state = NodeState::Follower;
             status.leader = None;
             status.mysql.writable = false;
-            status.unfit = Some("the cluster is paused (end it: xenoncli cluster resume)".to_owned());
+            set_unfit(status, Code::Paused, "the cluster is paused (end it: xenoncli cluster resume)");
             let what = "nobody is elected, whatever happens (end it: xenoncli cluster resume)";
-            status.warnings = vec![format!("{}: {what}", NodeStatus::PAUSED)];
+            warn(status, Code::Paused, &format!("{}: {what}", NodeStatus::PAUSED));
             if let Some(replication) = &mut status.mysql.replication {
                 (replication.io_running, replication.last_error) = (false, error.to_owned());
             }
@@ -321,18 +321,18 @@ fn invalid() {
         status.state = NodeState::Invalid;
         status.rejoin = Rejoin::Ask;
         status.errant = errant.parse().unwrap();
-        status.unfit = Some(format!("it has errant transactions: {errant}"));
+        set_unfit(status, Code::ErrantTransactions, &format!("it has errant transactions: {errant}"));
         status.mysql.replication.as_mut().unwrap().io_running = false;
-        status.warnings = vec![
-            format!(
-                "this node must be rebuilt (it has 1 transaction(s) that the leader lacks: {errant}): run: xenoncli \
-                 rebuild (the policy is `ask`)"
-            ),
-            format!(
-                "INVALID: the leader does not have {errant} (1 transaction(s)); this node does not replicate until it \
-                 is rebuilt, or an operator has dealt with them"
-            ),
-        ];
+        let rebuild = format!(
+            "this node must be rebuilt (it has 1 transaction(s) that the leader lacks: {errant}): run: xenoncli \
+             rebuild (the policy is `ask`)"
+        );
+        warn(status, Code::RebuildNeeded, &rebuild);
+        let invalid = format!(
+            "INVALID: the leader does not have {errant} (1 transaction(s)); this node does not replicate until it \
+             is rebuilt, or an operator has dealt with them"
+        );
+        warn(status, Code::ErrantTransactions, &invalid);
     });
     shows(&stage, "invalid.txt", 4);
 }
@@ -347,7 +347,7 @@ fn witness() {
     stage.agents[2].set(|status| {
         server_ends(status, "");
         status.mysql.replication = None;
-        status.unfit = Some("it is a witness: it votes and has no data".to_owned());
+        set_unfit(status, Code::NeverLeads, "it is a witness: it votes and has no data");
     });
     shows(&stage, "witness.txt", 0);
 }
@@ -359,7 +359,7 @@ fn degraded() {
     let other = stage.ids()[1].clone();
     stage.agents[0].set(|status| {
         let why = format!("{other} does not answer; commits wait for no replica");
-        status.warnings = vec![format!("{}{why}", NodeStatus::DEGRADED)];
+        warn(status, Code::Degraded, &format!("{}{why}", NodeStatus::DEGRADED));
     });
     stage.stop(1);
     shows(&stage, "degraded.txt", 4);
@@ -432,7 +432,7 @@ fn every_fault_has_a_finding() {
     for agent in &stage.agents[1..] {
         agent.set(|status| {
             status.mysql.replication.as_mut().unwrap().io_running = false;
-            status.warnings = vec!["the receiver cannot connect: access denied".to_owned()];
+            warn(status, Code::SourceUnreachable, "the receiver cannot connect: access denied");
         });
     }
     let both = format!("\n{second}, {third}: the receiver cannot connect: access denied\n");
@@ -458,7 +458,7 @@ fn every_fault_has_a_finding() {
             status.state = NodeState::Invalid;
             status.leader = None;
             status.errant = format!("{CLUSTER}:9").parse().unwrap();
-            status.unfit = Some("it has errant transactions".to_owned());
+            set_unfit(status, Code::ErrantTransactions, "it has errant transactions");
         });
     }
     let out = stage.run(0, "status").out;

@@ -1,8 +1,8 @@
 //! Read-only commands and their table and JSON formats.
 
-use crate::fixture::Stage;
+use crate::fixture::{Stage, set_unfit, warn};
 use serde_json::json;
-use xenon_api::NodeState;
+use xenon_api::{Code, NodeState};
 
 #[test]
 fn cluster_status_from_a_replica() {
@@ -148,7 +148,7 @@ fn long_errors_are_broken_between_words() {
 fn reports_replication_error_once() {
     let stage = Stage::cluster(2);
     stage.agents[1].set(|status| {
-        status.warnings = vec!["the receiver cannot connect: access denied".to_owned()];
+        warn(status, Code::SourceUnreachable, "the receiver cannot connect: access denied");
         status.mysql.replication.as_mut().unwrap().last_error = "access denied".to_owned();
     });
     let told = format!("{}: the receiver cannot connect: access denied\n", stage.ids()[1]);
@@ -159,8 +159,8 @@ fn reports_replication_error_once() {
 fn reports_pause_once_per_node() {
     let stage = Stage::cluster(1);
     stage.agents[0].set(|status| {
-        status.unfit = Some("the cluster is paused (end it: xenoncli cluster resume)".to_owned());
-        status.warnings = vec!["the cluster is paused: nobody is elected".to_owned()];
+        set_unfit(status, Code::Paused, "the cluster is paused (end it: xenoncli cluster resume)");
+        warn(status, Code::Paused, "the cluster is paused: nobody is elected");
     });
     let told = format!("{}: the cluster is paused: nobody is elected\n", stage.ids()[0]);
     assert_eq!(stage.run(0, "cluster status").err, told);
@@ -169,7 +169,7 @@ fn reports_pause_once_per_node() {
 #[test]
 fn a_fresh_node_is_told_what_it_lacks() {
     let stage = Stage::of(1);
-    stage.agents[0].set(|status| status.unfit = Some("it belongs to no cluster".to_owned()));
+    stage.agents[0].set(|status| set_unfit(status, Code::NeverLeads, "it belongs to no cluster"));
     let outcome = stage.run(0, "cluster status");
     assert_eq!(outcome.code, 0);
     assert!(outcome.out.contains("[ViewID:0 EpochID:0]@FOLLOWER"), "{}", outcome.out);

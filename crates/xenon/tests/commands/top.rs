@@ -171,7 +171,7 @@ fn plain(line: &str) -> String {
 fn fits_terminal_and_quits_on_q() {
     let stage = Stage::cluster(3);
     let warning = "the disk of /var/lib/mysql has only 200 MiB left; make room before it is full: PURGE";
-    stage.agents[2].set(|status| status.warnings = vec![warning.to_owned()]);
+    stage.agents[2].set(|status| crate::fixture::warn(status, xenon_api::Code::Other, warning));
     let mut terminal = Terminal::top(&stage, "3600", 80, 24);
     let leader = format!("{} leads in term 5", stage.ids()[0]);
     terminal.shows("the leader", |page| page[0].contains(&leader));
