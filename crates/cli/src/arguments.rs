@@ -17,7 +17,7 @@ pub(crate) use backup::{
     ReadingArguments, StoreArguments, TemporaryArguments,
 };
 pub(crate) use cluster::{
-    AddArguments, ChangeArguments, ClusterCommand, ForceArguments, ResizeArguments, SwitchoverArguments,
+    AddArguments, ChangeArguments, ClusterCommand, ResizeArguments, SwitchoverArguments,
 };
 pub(crate) use daily::{Confirmed, NoArguments, StatusArguments};
 pub(crate) use mysql::{
@@ -314,7 +314,7 @@ pub(crate) enum RaftCommand {
     /// List the members of the cluster.
     #[command(after_help = "Example:\n  xenoncli raft nodes")]
     Nodes,
-    /// The older form of xenoncli switchover --force: make this node the leader, and its server the primary.
+    /// The Go tool's form of xenoncli switchover --force: make this node the leader, and its server the primary.
     #[command(hide = true)]
     Trytoleader {
         /// Return when the request is accepted, without waiting for the promotion.
@@ -331,10 +331,10 @@ pub(crate) enum RaftCommand {
     /// Stop this node from voting and leading until it is enabled. A leader hands over first.
     #[command(after_help = "Example:\n  xenoncli raft disable")]
     Disable,
-    /// The older name of xenoncli cluster add.
+    /// The Go tool's name of xenoncli cluster add.
     #[command(hide = true)]
     Add(AddArguments),
-    /// The older name of xenoncli cluster remove.
+    /// The Go tool's name of xenoncli cluster remove.
     #[command(hide = true)]
     Remove(ChangeArguments),
     /// Do nothing (kept for Go tool scripts): the agent always manages semi-sync.
@@ -446,7 +446,7 @@ mod tests {
             "mysql backup --to=/backup/1",
             "backup --to=/backup/1 --throttle=5 --detach",
             "mysql cancelbackup",
-            "mysql restore --from /backup/1 --force",
+            "restore --from /backup/1 --force",
             "mysql rebuildme --from=10.0.0.1:8801 --force",
             "cluster status -c /etc/xenon.json --output json",
             "raft add 10.0.0.1:8801",

@@ -163,7 +163,7 @@ mod tests {
         for (line, found) in [
             ("switchover ", node("", "")),
             ("switchover d", node("", "d")),
-            ("cluster switchover --dry-run 10.0", node("", "10.0")),
+            ("switchover --dry-run 10.0", node("", "10.0")),
             ("switchover --wait 5 ", node("", "")),
             ("switchover --wait ", None),
             ("switchover db1 ", None),

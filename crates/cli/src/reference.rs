@@ -1,6 +1,6 @@
 //! The reference of all commands (`docs/reference/xenoncli.md`), generated from the command line's own description.
 
-use crate::older_commands::OLDER;
+use crate::go_tool_commands::GO_TOOL_COMMANDS;
 use clap::{Arg, Command};
 
 /// Commands whose notes `--help` prints and the manual has in a section of its own: the page links there instead.
@@ -57,12 +57,12 @@ A restore point needs its zone or must be an age, because the wrong zone would r
 time with this host's zone added. A local time that a clock change skips or repeats is refused, except in a search.
 ";
 
-const OLDER_HEAD: &str = "\
-## Older commands
+const GO_TOOL_HEAD: &str = "\
+## Commands of the Go tool
 
-These commands of the Go tool and of earlier versions keep working, with their options and output. Help does not list them.
+These commands keep working, with their options and output. Help does not list them.
 
-| Older command | Current command | Difference of the older one |
+| The Go tool's command | Current command | Difference of the Go tool's one |
 |---|---|---|
 ";
 
@@ -78,10 +78,10 @@ pub(crate) fn document(command: &Command) -> String {
         page.section(sub, sub.get_name());
     }
     page.paragraph(TIMES.trim_end());
-    page.paragraph(OLDER_HEAD.trim_end());
-    for (older, current, difference) in OLDER {
+    page.paragraph(GO_TOOL_HEAD.trim_end());
+    for (name, current, difference) in GO_TOOL_COMMANDS {
         let current = if current.is_empty() { "none".to_owned() } else { format!("`{current}`") };
-        page.text.push_str(&format!("| `{older}` | {current} | {difference} |\n"));
+        page.text.push_str(&format!("| `{name}` | {current} | {difference} |\n"));
     }
     page.text
 }

@@ -1,7 +1,7 @@
 //! Adds suggestions to usage errors: a subcommand without its group (`xenoncli gtid`), or a node passed as an option.
 
 use crate::arguments::Arguments;
-use crate::older_commands::current_form;
+use crate::go_tool_commands::current_form;
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory};
@@ -65,7 +65,7 @@ mod tests {
             (&["xenoncli", "mysql", "explain"], "'explain'"),
             (&["xenoncli", "cluster", "stauts"], "'status'"),
             (
-                &["xenoncli", "cluster", "switchover", "--to", "db2"],
+                &["xenoncli", "switchover", "--to", "db2"],
                 "pass the node as a positional argument, without an option",
             ),
             (

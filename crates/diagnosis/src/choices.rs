@@ -32,7 +32,7 @@ impl<'a> Cluster<'a> {
         self.member_replies()?.choice_in_site(site)
     }
 
-    /// Fails if a member answers with another secret. An older agent would count it as lost.
+    /// Fails if a member answers with another secret.
     ///
     /// # Errors
     /// [`Obstacle::WrongSecret`].
@@ -73,16 +73,16 @@ impl<'a> Cluster<'a> {
         if !config.members.keys().all(was_asked) {
             return Err(Obstacle::NewerMembers(newest.id.clone()));
         }
-        let answers = config.members.keys().map(|id| (id.clone(), self.answer_of(id, &config))).collect();
+        let answers = config.members.keys().map(|id| (id.clone(), self.answer_of(id))).collect();
         let mut dialects = self.statuses().filter_map(|status| Dialect::parse(&status.mysql.version));
         let waits_for_one = dialects.any(|dialect| !dialect.has_semi_sync_wait_count());
         Ok(MemberReplies::new(config, waits_for_one, answers))
     }
 
-    fn answer_of(&self, id: &NodeId, config: &GroupConfig) -> SurvivorAnswer {
+    fn answer_of(&self, id: &NodeId) -> SurvivorAnswer {
         let node = self.nodes.iter().find(|node| node.id == id.as_str());
         let why = match node.map(|node| &node.status) {
-            Some(Ok(status)) => return facts_of(status, config),
+            Some(Ok(status)) => return facts_of(status),
             Some(Err(Silence::WrongSecret)) => return SurvivorAnswer::WrongSecret,
             Some(Err(Silence::HostUnreachable(reason) | Silence::Unreachable(reason))) => {
                 format!("cannot be reached: {reason}")
@@ -95,10 +95,10 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// A status has its node's facts only while that node knows no leader, and leaves the member list out of them.
-fn facts_of(status: &NodeStatus, config: &GroupConfig) -> SurvivorAnswer {
+/// A status has its node's facts only while that node knows no leader.
+fn facts_of(status: &NodeStatus) -> SurvivorAnswer {
     let facts = match (&status.election, &status.leader) {
-        (Some(facts), _) => SurvivorFacts { members: Some(config.clone()), ..(**facts).clone() },
+        (Some(facts), _) => (**facts).clone(),
         (None, Some(leader)) => SurvivorFacts {
             cluster: status.cluster,
             leader: Some(leader.clone()),

@@ -23,8 +23,6 @@ pub enum RepairStep {
     Run(Remedy),
     /// C6, G4: forces a primary. The operator takes one of these choices, of which the first is the cheapest.
     Choose(Vec<Choice>),
-    /// C6: forces a primary beside an agent whose status has no position. The agents choose the node, or refuse.
-    ForcePrimary,
 }
 
 impl Cluster<'_> {
@@ -84,7 +82,6 @@ impl Cluster<'_> {
             Err(obstacle) => obstacle,
         };
         match &obstacle {
-            Obstacle::OlderAgent(_) => self.ensure_one_secret().map(|()| RepairStep::ForcePrimary),
             Obstacle::Disabled(node) => run(node, Command::Enable),
             Obstacle::OnlyDelayed(node) => run(node, Command::EndDelay),
             Obstacle::CannotLead { node, .. } if self.maintenance(node.as_str()).is_some() => {

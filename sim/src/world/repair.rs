@@ -31,7 +31,7 @@ impl World {
                 self.call(at, &node, Request::SurvivorFacts, ReplyTo::Nobody);
                 return false;
             }
-            (Some(RepairStep::ForcePrimary) | None, _) => return false,
+            (None, _) => return false,
         }
         true
     }

@@ -128,8 +128,7 @@ impl Scene {
             Step::Switchover => {
                 self.fault = Some(Instant::now());
                 self.former = Some(self.leader);
-                let said =
-                    xenoncli(&self.story.cluster, self.leader, &["cluster", "switchover", "--wait", "20"])?;
+                let said = xenoncli(&self.story.cluster, self.leader, &["switchover", "--wait", "20"])?;
                 println!("{said}");
             }
             Step::Served => {

@@ -325,7 +325,7 @@ fn check_no_leaks(cluster: &LocalCluster) -> Result<()> {
         .extend([PASSWORD, OTHER_PASSWORD].map(|password| ("a new account".to_owned(), password.to_owned())));
     secrets::check_no_leaks(cluster, &known)?;
     for node in 0..3 {
-        for words in [&["top", "--once"][..], &["cluster", "events"], &["doctor", "--verbose"]] {
+        for words in [&["top", "--once"][..], &["events"], &["doctor", "--verbose"]] {
             let said = xenoncli(cluster, node, words, "")?;
             let said =
                 String::from_utf8_lossy(&said.stdout).into_owned() + &String::from_utf8_lossy(&said.stderr);

@@ -70,7 +70,7 @@ async fn quick_restart_keeps_leadership_and_scheduled_switchover() -> Result<()>
 
 /// `xenoncli switchover` on a node's host, which says this.
 async fn expect_switchover_output(story: &Story, node: usize, words: &[&str], says: &str) -> Result<()> {
-    let output = story.xenoncli(node, &[&["cluster", "switchover"], words].concat()).await?;
+    let output = story.xenoncli(node, &[&["switchover"], words].concat()).await?;
     let said = [output.stdout, output.stderr].concat();
     ensure!(String::from_utf8_lossy(&said).contains(says), "{words:?} does not say '{says}'");
     Ok(())

@@ -123,8 +123,8 @@ async fn restored_node_joins_cluster() -> Result<()> {
     }
 
     // A restore is refused on the leader, and over existing data without --force.
-    refused(&story, leader, &["mysql", "restore", &from(&one)], "this node leads").await?;
-    refused(&story, node, &["mysql", "restore", &from(&one)], "data of its own").await?;
+    refused(&story, leader, &["restore", &from(&one)], "this node leads").await?;
+    refused(&story, node, &["restore", &from(&one)], "data of its own").await?;
     let fourth = story.cluster.add_node()?;
     story.cluster.start_agent(fourth)?;
     story.cluster.wait_for_agents(HEALS).await?;
@@ -135,7 +135,7 @@ async fn restored_node_joins_cluster() -> Result<()> {
         })
         .await?;
     let fresh = story.cluster.status(fourth).await?.mysql.server_uuid;
-    refused(&story, fourth, &["mysql", "restore", &from(&backups)], "not a complete Xenon backup").await?;
+    refused(&story, fourth, &["restore", &from(&backups)], "not a complete Xenon backup").await?;
     // One bit of a table's file.
     copy_dir(&one, &two)?;
     let table = manifest.files.iter().find(|file| file.path.starts_with("app/")).context("a table")?;
@@ -144,17 +144,17 @@ async fn restored_node_joins_cluster() -> Result<()> {
     let middle = bytes.len() / 2;
     *bytes.get_mut(middle).context("a byte")? ^= 1;
     std::fs::write(&path, bytes)?;
-    refused(&story, fourth, &["mysql", "restore", &from(&two)], "SHA-256").await?;
+    refused(&story, fourth, &["restore", &from(&two)], "SHA-256").await?;
     std::fs::remove_file(&path)?;
-    refused(&story, fourth, &["mysql", "restore", &from(&two)], "missing").await?;
+    refused(&story, fourth, &["restore", &from(&two)], "missing").await?;
     // The backup claims an incompatible server version.
     edit_manifest(&two, &manifest.server_version, "9.99.1")?;
     copy_dir(&one.join("data").join(&table.path), &path)?;
-    refused(&story, fourth, &["mysql", "restore", &from(&two)], "9.99.1").await?;
+    refused(&story, fourth, &["restore", &from(&two)], "9.99.1").await?;
     let untouched = story.cluster.status(fourth).await?;
     ensure!(untouched.mysql.server_uuid == fresh && untouched.mysql.alive, "its own data is untouched");
 
-    let said = run_cli(&story, fourth, &["mysql", "restore", &from(&one)]).await?;
+    let said = run_cli(&story, fourth, &["restore", &from(&one)]).await?;
     ensure!(said.contains("restored from the backup"), "{said}");
     let restored = story
         .cluster
@@ -188,7 +188,7 @@ async fn restored_node_joins_cluster() -> Result<()> {
 
     // Removed, it follows nobody; a restore there ends all the same.
     run_cli(&story, leader, &["cluster", "remove", id.as_str()]).await?;
-    let said = run_cli(&story, fourth, &["mysql", "restore", &from(&one), "--force"]).await?;
+    let said = run_cli(&story, fourth, &["restore", &from(&one), "--force"]).await?;
     ensure!(said.contains("restored from the backup"), "{said}");
     run_cli(&story, leader, &["cluster", "add", id.as_str()]).await?;
     story.end(3, Vec::new()).await?;
@@ -251,7 +251,7 @@ async fn nightly_aborted_backup_is_removed_and_restore_needs_force() -> Result<(
         .await?;
     let said = run_cli(&story, node, &["mysql", "status"]).await?;
     ensure!(said.contains("serves a copy of its data to"), "{said}");
-    run_cli(&story, third, &["mysql", "cancelrebuild"]).await?;
+    run_cli(&story, third, &["rebuild", "--cancel"]).await?;
     let over = async || story.cluster.status(node).await.ok()?.gives.is_none().then_some(());
     story.cluster.wait_until(HEALS, "the donor gives no more", over).await?;
 
@@ -262,7 +262,7 @@ async fn nightly_aborted_backup_is_removed_and_restore_needs_force() -> Result<(
     ensure!(story.cluster.status(node).await?.backup.state == "BACKUPING");
     refused(&story, node, &["mysql", "backup", &to(&good)], "is running here").await?;
     refused(&story, node, &["mysql", "rebuildme"], "is running here").await?;
-    refused(&story, node, &["mysql", "restore", "--from=/x"], "is running here").await?;
+    refused(&story, node, &["restore", "--from=/x"], "is running here").await?;
     run_cli(&story, node, &["mysql", "cancelbackup"]).await?;
     story.job(node, "cancelled", HEALS, |job| job.state == JobState::Cancelled).await?;
     ensure!(left()?.is_empty(), "{:?}", left()?);
@@ -285,11 +285,10 @@ async fn nightly_aborted_backup_is_removed_and_restore_needs_force() -> Result<(
     let from = format!("--from={}", good.display());
     // While another node is away, its acknowledgements are the only ones.
     story.cluster.kill_agent(node)?;
-    refused(&story, third, &["mysql", "restore", &from, "--force"], "other voter(s) with data are healthy")
-        .await?;
+    refused(&story, third, &["restore", &from, "--force"], "other voter(s) with data are healthy").await?;
     story.cluster.start_agent(node)?;
     story.cluster.wait_all_following(2, HEALS).await?;
-    let said = run_cli(&story, third, &["mysql", "restore", &from, "--force"]).await?;
+    let said = run_cli(&story, third, &["restore", &from, "--force"]).await?;
     ensure!(said.contains("is kept in"), "{said}");
     ensure!(story.cluster.status(third).await?.mysql.server_uuid != before);
     let dir = story.cluster.node(third)?.data();
@@ -420,7 +419,7 @@ async fn nightly_restore_survives_agent_crash_in_every_phase() -> Result<()> {
     let from = format!("--from={}", backup.display());
     for phase in ["copy", "verify", "stop", "swap", "start", "follow", "clean"] {
         story.pause_at(fourth, phase)?;
-        run_cli(&story, fourth, &["mysql", "restore", &from, "--force", "--detach"]).await?;
+        run_cli(&story, fourth, &["restore", &from, "--force", "--detach"]).await?;
         story.wait_for_pause(fourth, phase).await?;
         story.cluster.kill_agent(fourth)?;
         story.pause_at(fourth, "")?;

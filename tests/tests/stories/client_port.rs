@@ -97,7 +97,7 @@ async fn repeat_switchovers((story, mut leader): (Story, usize), count: usize) -
         // The clients never pause, and a former primary applies nothing in its first second: on a busy host the target
         // may be behind, also after the handover has begun.
         let (node, wait) = (cluster.node(target)?.endpoint, HEALS.as_secs().to_string());
-        let done = story.xenoncli(leader, &["cluster", "switchover", &node, "--wait", &wait]).await?;
+        let done = story.xenoncli(leader, &["switchover", &node, "--wait", &wait]).await?;
         ensure!(done.status.success(), "switchover {}: see above\n{}", turn + 1, cluster.diagnostics().await);
         let what = format!("node{} leads, and the others follow it", target + 1);
         cluster

@@ -190,7 +190,7 @@ async fn mariadb_replays_an_encrypted_relay_log_after_all_servers_crash() -> Res
     story.event(primary, "binlog file(s) purged", Instant::now(), HEALS).await?;
 
     story.cluster.wait_for_successor(HEALS).await?;
-    let switchover = story.xenoncli(primary, &["cluster", "switchover", "--wait", "20"]).await?;
+    let switchover = story.xenoncli(primary, &["switchover", "--wait", "20"]).await?;
     ensure!(switchover.status.success(), "{switchover:?}");
     let primary = story.cluster.wait_all_following(2, HEALS).await?.value;
     story.insert_ids(primary, ROWS + 5..ROWS + 6).await?;

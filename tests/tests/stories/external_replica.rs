@@ -73,7 +73,7 @@ async fn nightly_binlog_reader_is_reported_after_failover() -> Result<()> {
     add_external_replica(&story, leader, false).await?;
     let user = story.cluster.accounts().replication.user;
     let noted = async || {
-        let said = xenoncli(&story.cluster, leader, &["cluster", "switchover", "--dry-run"]).ok()?;
+        let said = xenoncli(&story.cluster, leader, &["switchover", "--dry-run"]).ok()?;
         said.contains(&format!("{user}@")).then_some(())
     };
     story.cluster.wait_until(HEALS, "the dry run names it", noted).await?;

@@ -70,7 +70,7 @@ async fn mha_scripts_move_the_address_fence_and_report() -> Result<()> {
     held_by(first).await?;
 
     let old = (first + 1) % 3;
-    xenoncli(cluster, first, &["cluster", "switchover", &nodes[old].endpoint, "--wait", "20"])?;
+    xenoncli(cluster, first, &["switchover", &nodes[old].endpoint, "--wait", "20"])?;
     held_by(old).await?;
     cluster.wait_all_following(2, HEALS).await?;
     ensure!(!std::fs::read_to_string(&calls)?.contains("shutdown command"), "a switchover has fenced a host");

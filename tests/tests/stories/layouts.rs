@@ -105,7 +105,7 @@ impl Scenario {
 
     async fn expect_refusal(&self, from: &str, keys: &[String]) -> Result<()> {
         let server = self.story.cluster.mysqld(self.target)?;
-        let output = self.story.xenoncli(self.target, &["mysql", "restore", from, "--force"]).await?;
+        let output = self.story.xenoncli(self.target, &["restore", from, "--force"]).await?;
         let expected = format!("needs the encryption key(s) {},", keys.join(", "));
         ensure!(!output.status.success() && String::from_utf8(output.stderr)?.contains(&expected));
         ensure!(server.is_alive(), "the refused restore stopped mysqld");

@@ -2,6 +2,7 @@
 
 use crate::lost_commits::{wait_for_kept, wait_for_phrases};
 use anyhow::{Result, ensure};
+use xenon_api::{Reply, Request};
 use xenon_testkit::{Flavor, LocalCluster};
 use xenon_tests::{COMES_UP, HEALS, REBUILT, STATEMENT_TIMEOUT, options_of, wait_for_success, xenoncli};
 
@@ -41,7 +42,7 @@ async fn comes_back(flavor: Flavor, is_listed: bool) -> Result<()> {
     for node in [0, 1] {
         std::fs::remove_file(cluster.node(node)?.meta().join("xenon.record"))?;
         cluster.start_agent(node)?;
-        succeed(&cluster, node, &["mysql", "restore", "--from", &backup, "--force"]).await?;
+        succeed(&cluster, node, &["restore", "--from", &backup, "--force"]).await?;
     }
     succeed(&cluster, 0, &["cluster", "add", &ids[1]]).await?;
     let add = ["cluster", "add", &ids[ABSENT]];
@@ -55,8 +56,12 @@ async fn comes_back(flavor: Flavor, is_listed: bool) -> Result<()> {
     for node in [operator, ABSENT] {
         wait_for_phrases(&cluster, node, &["status"], &["kept aside: xenoncli cluster add"]).await?;
     }
-    let forced = xenoncli(&cluster, ABSENT, &["cluster", "force-majority", "--dry-run"]);
-    ensure!(forced.as_ref().is_err_and(|error| error.to_string().contains("are not lost")), "{forced:?}");
+    let force = Request::ForceMajority { lost: Vec::new(), dry_run: true };
+    let forced = cluster.call(ABSENT, force).await?;
+    ensure!(
+        matches!(&forced, Reply::Refused(refusal) if refusal.what.contains("are not lost")),
+        "{forced:?}"
+    );
 
     xenoncli(&cluster, operator, &add)?;
     wait_for_sum(&cluster, ABSENT, 101).await?;

@@ -105,7 +105,7 @@ async fn rebuilds_backs_up_and_restores(mut options: Options) -> Result<()> {
     ensure!(!old_file.exists(), "the old external tablespace was not moved aside");
     let manifest: Manifest = serde_json::from_slice(&std::fs::read(backup.join("manifest.json"))?)?;
     ensure!((manifest.format, manifest.method.as_str()) == (1, "logical"), "{}", manifest.method);
-    xenoncli(&story, replica, &["mysql", "restore", "--force", "--from", &path]).await?;
+    xenoncli(&story, replica, &["restore", "--force", "--from", &path]).await?;
     assert_equal(&story, primary, replica).await?;
     ensure!(cluster.status(primary).await?.view_id == term, "the copy caused an election");
     // The final check compares definitions, and only the primary's has the DATA DIRECTORY clause.

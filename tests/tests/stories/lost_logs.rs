@@ -239,7 +239,7 @@ async fn an_operator_decides_when_a_majority_has_lost_its_data() -> Result<()> {
     story.wait_for_output(stale, &["status"], "too many voters have lost their data").await?;
 
     let chosen = cluster.node(stale)?.endpoint;
-    let output = story.xenoncli(stale, &["cluster", "force-majority", "--confirm", &chosen]).await?;
+    let output = story.xenoncli(stale, &["repair", "--confirm", &chosen]).await?;
     ensure!(output.status.success(), "{output:?}");
     story.wait_for_count(holder, "app.t", 1).await?;
     story.cluster.end()

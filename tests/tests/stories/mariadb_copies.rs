@@ -76,7 +76,7 @@ async fn nightly_a_fresh_node_is_restored_and_joins() -> Result<()> {
     story.cluster.start_agent(fourth)?;
     let answers = async || story.cluster.status(fourth).await.ok()?.mysql.alive.then_some(());
     story.cluster.wait_until(HEALS, "the fourth server answers", answers).await?;
-    said(&story, fourth, &["mysql", "restore", &option("from", &to)]).await?;
+    said(&story, fourth, &["restore", &option("from", &to)]).await?;
     let endpoint = story.cluster.node(fourth)?.endpoint;
     said(&story, leader, &["cluster", "add", &endpoint]).await?;
     story.cluster.wait_all_following(3, REBUILT).await?;

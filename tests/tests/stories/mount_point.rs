@@ -77,7 +77,7 @@ async fn nightly_rebuilds_and_restores_in_place() -> Result<()> {
     let to = format!("--to={}", backup.display());
     ensure!(story.xenoncli(other, &["mysql", "backup", &to]).await?.status.success(), "a backup");
     let from = format!("--from={}", backup.display());
-    let restored = story.xenoncli(node, &["mysql", "restore", &from, "--force"]).await?;
+    let restored = story.xenoncli(node, &["restore", &from, "--force"]).await?;
     ensure!(restored.status.success() && uuid(&story, node).await? != after, "it has the backup's data");
     // That may be the only copy of something, as far as the agent knows.
     let kept = std::fs::read_dir(&data)?.flatten().find(|entry| {

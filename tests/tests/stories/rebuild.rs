@@ -202,7 +202,7 @@ async fn nightly_refuses_without_disk_space() -> Result<()> {
         .any(|entry| text(entry.file_name().as_encoded_bytes()).starts_with("backup"));
     ensure!(!begun, "nothing of it was made");
     let from = format!("--from={}", kept.display());
-    let refused = story.xenoncli(node, &["mysql", "restore", &from, "--force"]).await?;
+    let refused = story.xenoncli(node, &["restore", &from, "--force"]).await?;
     ensure!(
         refused.status.code() == Some(1) && text(&refused.stderr).contains("are needed"),
         "nor for a restore"

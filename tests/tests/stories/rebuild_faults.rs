@@ -151,7 +151,7 @@ async fn nightly_restarted_copy_can_be_cancelled() -> Result<()> {
     story.cluster.wait_for_agents(COMES_UP).await?;
     let before = story.cluster.status(node).await?.mysql.server_uuid;
     story.job(node, "it copies again", HEALS, |job| copies(job) && job.tries == 2).await?;
-    let cancelled = story.xenoncli(node, &["mysql", "cancelrebuild"]).await?;
+    let cancelled = story.xenoncli(node, &["rebuild", "--cancel"]).await?;
     ensure!(cancelled.status.success(), "cancelled");
     story.job(node, "it is over", HEALS, |job| job.state == JobState::Cancelled).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
@@ -216,7 +216,7 @@ async fn nightly_rolls_back_copy_that_does_not_start() -> Result<()> {
     let job =
         story.job(node, "the next copy is in place", REBUILT, |job| job.phase == JobPhase::Follow).await?;
     ensure!(job.tries == 2, "{job:?}");
-    let cancelled = story.xenoncli(node, &["mysql", "cancelrebuild"]).await?;
+    let cancelled = story.xenoncli(node, &["rebuild", "--cancel"]).await?;
     let said = String::from_utf8_lossy(&cancelled.stdout).into_owned();
     let old = said.split_once("is kept in ").and_then(|(_, rest)| rest.split_once(": ")).map(|(old, _)| old);
     let old = std::path::PathBuf::from(old.unwrap_or_default());

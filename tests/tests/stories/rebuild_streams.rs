@@ -145,7 +145,7 @@ async fn nightly_failed_or_cancelled_stream_keeps_data() -> Result<()> {
     let job = story.job(node, "the stream flows", HEALS, has_estimate).await?;
     ensure!(job.percent < 100 && job.bytes_total > job.bytes_done, "{job:#?}");
     ensure!(tools.running() > 0, "the tools work");
-    let cancelled = story.xenoncli(node, &["mysql", "cancelrebuild"]).await?;
+    let cancelled = story.xenoncli(node, &["rebuild", "--cancel"]).await?;
     ensure!(cancelled.status.success(), "cancelled");
     tools.all_gone(Duration::from_secs(5)).await?;
     story.job(node, "it is cancelled", HEALS, |job| job.state == JobState::Cancelled).await?;
@@ -172,7 +172,7 @@ async fn each_fails(modes: &[(&str, &str)]) -> Result<()> {
         let job = story.job(node, mode, Duration::from_secs(100), failed).await?;
         ensure!(job.last_error.contains(says), "{mode}: {}", job.last_error);
         untouched(&story, node, &before).await?;
-        story.xenoncli(node, &["mysql", "cancelrebuild"]).await?;
+        story.xenoncli(node, &["rebuild", "--cancel"]).await?;
         tools.all_gone(Duration::from_secs(5)).await?;
     }
     tools.mode("")?;
@@ -257,7 +257,7 @@ async fn nightly_survives_faults_during_prepare() -> Result<()> {
     story.cluster.wait_for_agents(HEALS).await?;
     prepares(2).await?;
     // An operator.
-    let cancelled = story.xenoncli(node, &["mysql", "cancelrebuild"]).await?;
+    let cancelled = story.xenoncli(node, &["rebuild", "--cancel"]).await?;
     ensure!(cancelled.status.success(), "cancelled");
     tools.all_gone(Duration::from_secs(5)).await?;
     story.job(node, "it is cancelled", HEALS, |job| job.state == JobState::Cancelled).await?;

@@ -163,7 +163,7 @@ async fn reloads_changed_files(flavor: Flavor) -> Result<()> {
     // A restarted agent trusts only the new CA, in both directions.
     cluster.kill_agent(1)?;
     cluster.start_agent(1)?;
-    let switch_over = async || xenoncli(cluster, 0, &["cluster", "switchover"]).ok();
+    let switch_over = async || xenoncli(cluster, 0, &["switchover"]).ok();
     cluster.wait_until(HEALS, "a switchover succeeds", switch_over).await?;
 
     let log = wait_for_log(cluster, "reloaded server.tls-cert", 1).await?;
@@ -247,7 +247,7 @@ async fn nightly_members_with_another_ca_are_not_given_up() -> Result<()> {
 
     wait_for_phrases(&cluster, 0, &["status"], &["a certificate is refused"]).await?;
     let is_refused = async || {
-        let forced = xenoncli(&cluster, node, &["cluster", "force-majority", "--dry-run"]);
+        let forced = xenoncli(&cluster, node, &["repair", "--dry-run"]);
         ensure!(forced.as_ref().is_err_and(|error| error.to_string().contains("are not lost")), "{forced:?}");
         Ok(())
     };

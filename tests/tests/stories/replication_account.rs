@@ -38,10 +38,10 @@ async fn locked_account_blocks_switchover_until_repaired() -> Result<()> {
     dba.run("ALTER USER repl ACCOUNT LOCK", STATEMENT_TIMEOUT).await?;
     story.wait_for_writes().await?;
     let blocker = "the replication account cannot log in there";
-    story.wait_for_output(leader, &["cluster", "switchover", "--dry-run"], blocker).await?;
+    story.wait_for_output(leader, &["switchover", "--dry-run"], blocker).await?;
     // Each agent repairs it on its own server.
     let at = Instant::now();
-    let switched = async || xenoncli(&story.cluster, leader, &["cluster", "switchover"]).ok();
+    let switched = async || xenoncli(&story.cluster, leader, &["switchover"]).ok();
     story.cluster.wait_until(Duration::from_secs(90), "the primary is switched over", switched).await?;
     story.taken_over(at, OUTAGE_TIMEOUT).await?;
     story.end(2, Vec::new()).await?;

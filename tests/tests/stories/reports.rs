@@ -34,7 +34,7 @@ async fn reports_failover_and_switchover() -> Result<()> {
     let names: Vec<_> = story.cluster.nodes().iter().map(|node| node.id()).collect();
 
     // Somebody asks for a switchover, on a node that has to pass it on.
-    xenoncli(&story.cluster, third, &["cluster", "switchover", names[target].as_str(), "--wait", "20"])?;
+    xenoncli(&story.cluster, third, &["switchover", names[target].as_str(), "--wait", "20"])?;
     let what = "the switchover is told of";
     let told = async || last(&story, leader).ok().filter(|report| report.head.kind == ReportKind::Switchover);
     let report = story.cluster.wait_until(HEALS, what, told).await?.value;
@@ -56,7 +56,7 @@ async fn reports_failover_and_switchover() -> Result<()> {
     story.cluster.wait_all_following(2, HEALS).await?;
 
     // Handed back: what was asked of its first leadership explains nothing of its second.
-    xenoncli(&story.cluster, third, &["cluster", "switchover", names[leader].as_str(), "--wait", "20"])?;
+    xenoncli(&story.cluster, third, &["switchover", names[leader].as_str(), "--wait", "20"])?;
     story.cluster.wait_all_following(2, HEALS).await?;
     let target = leader;
 

@@ -32,7 +32,7 @@ async fn nightly_outdated_backup_leads_to_rebuild() -> Result<()> {
     story.purge_binlogs(&[0, 1, 2]).await?;
 
     let at = Instant::now();
-    let output = story.xenoncli(node, &["mysql", "restore", &from, "--force"]).await?;
+    let output = story.xenoncli(node, &["restore", &from, "--force"]).await?;
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     ensure!(output.status.code() == Some(1) && said.contains("purged"), "it cannot follow: {said}");
     let event = story.event(node, "the policy is `ask`", at, HEALS).await?;
@@ -58,7 +58,7 @@ async fn nightly_needs_disabled_node_while_another_is_down() -> Result<()> {
     let from = backup(&story, node, dir.path()).await?;
     story.wait_for_writes().await?;
     story.cluster.kill_node(away)?;
-    let restore = ["mysql", "restore", &from, "--force"];
+    let restore = ["restore", &from, "--force"];
     let refused = story.xenoncli(node, &restore).await?;
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     ensure!(refused.status.code() == Some(1) && said.contains("are healthy"), "{said}");

@@ -214,7 +214,7 @@ async fn restores_a_backup_from_before_the_rotation() -> Result<()> {
     story.wait_for_count(replica, "app.t", 5).await?;
     xenoncli(cluster, replica, &["mysql", "backup", "--to", &backup])?;
     rotate_all(&story, 3).await?;
-    let restored = story.xenoncli(replica, &["mysql", "restore", "--from", &backup, "--force"]).await?;
+    let restored = story.xenoncli(replica, &["restore", "--from", &backup, "--force"]).await?;
     let said = String::from_utf8([restored.stdout, restored.stderr].concat())?;
     ensure!(restored.status.success() && said.contains("'dba'@'%'"), "{said}");
     story.wait_for_output(replica, &["status"], "HEALTHY").await?;

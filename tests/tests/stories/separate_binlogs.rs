@@ -93,7 +93,7 @@ async fn nightly_restore_quarantines_errant_transactions() -> Result<()> {
     crash_with_errant_table(&story, node, "later").await?;
     std::fs::remove_dir_all(story.cluster.node(node)?.data())?;
     let from = format!("--from={}", backup.display());
-    replace_data(&story, node, &["mysql", "restore", &from]).await?;
+    replace_data(&story, node, &["restore", &from]).await?;
     expect_quarantined(&story, node, 1, "restore", "later")?;
     story.end(2, Vec::new()).await?;
     Ok(())

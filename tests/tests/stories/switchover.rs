@@ -202,9 +202,9 @@ async fn reports_and_waits_for_blockers() -> Result<()> {
 async fn nightly_honours_long_wait() -> Result<()> {
     let (story, leader) = Story::begin(3).await?;
     let (target, third) = (story.cluster.node((leader + 1) % 3)?.endpoint, (leader + 2) % 3);
-    let wait = ["cluster", "switchover", target.as_str(), "--wait", "60"];
+    let wait = ["switchover", target.as_str(), "--wait", "60"];
     let begun = Instant::now();
-    let nobody = story.xenoncli(third, &["cluster", "switchover", "10.9.9.9:1", "--wait", "60"]).await?;
+    let nobody = story.xenoncli(third, &["switchover", "10.9.9.9:1", "--wait", "60"]).await?;
     ensure!(
         !nobody.status.success() && begun.elapsed() < Duration::from_secs(60),
         "a wrong name is not waited for"

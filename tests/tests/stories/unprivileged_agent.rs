@@ -110,7 +110,7 @@ async fn nightly_rebuilds_without_writable_parent_directory() -> Result<()> {
     let to = format!("--to={}", backup.display());
     ensure!(story.xenoncli(other, &["mysql", "backup", &to]).await?.status.success(), "a backup");
     let from = format!("--from={}", backup.display());
-    let restored = story.xenoncli(node, &["mysql", "restore", &from, "--force"]).await?;
+    let restored = story.xenoncli(node, &["restore", &from, "--force"]).await?;
     ensure!(restored.status.success(), "restored");
     expect_owned_by_user(&data)?;
 

@@ -83,7 +83,7 @@ async fn new_primary_notifies_once_per_change() -> Result<()> {
     let before = story.cluster.wait_until(HEALS, what, first).await?.value;
 
     let target = (leader + 1) % 3;
-    xenoncli(&story.cluster, leader, &["cluster", "switchover", &names[target], "--wait", "20"])?;
+    xenoncli(&story.cluster, leader, &["switchover", &names[target], "--wait", "20"])?;
     receiver.told(&story, before + 1).await?;
     story.cluster.wait_all_following(2, HEALS).await?;
 

@@ -78,7 +78,7 @@ async fn nightly_a_prepared_branch_survives_copies_and_a_failover() -> Result<()
     if real_xtrabackup().is_some() {
         ensure!(back_up(&story, replicas[1]).await?.method == "xtrabackup");
         let backup = story.cluster.dir().join("backup");
-        let restore = ["mysql", "restore", "--force", "--from", &backup.to_string_lossy()];
+        let restore = ["restore", "--force", "--from", &backup.to_string_lossy()];
         ensure!(story.xenoncli(replicas[1], &restore).await?.status.success(), "not restored");
         story.cluster.wait_all_following(2, REBUILT).await?;
     }

@@ -26,7 +26,6 @@ impl MemberReplies {
     /// Works out the consequences of choosing `keep`, which the caller has checked.
     pub(super) fn choice(&self, keep: &NodeId) -> Result<Choice, Obstacle> {
         let (kept, position) = self.data_of(keep).ok_or(Obstacle::NoData)?;
-        self.ensure_all_follow_a_repair(keep, kept)?;
         let diverged: Vec<&NodeId> = self.survivors().diverged_from(position).collect();
         let silent = self.lost.iter().map(|(id, why)| LeftOrLost {
             node: id.clone(),
@@ -93,15 +92,5 @@ impl MemberReplies {
         };
         let limit = if self.waits_for_one { SINGLE_ACK_VOTERS_MAX - 1 } else { usize::MAX };
         servers.filter(may_vote).take(limit).map(|(id, _)| id.clone()).collect()
-    }
-
-    /// A repair is not logged. An agent of version 0.1.0, which reports no members, would not rebuild its node.
-    fn ensure_all_follow_a_repair(&self, keep: &NodeId, kept: &SurvivorFacts) -> Result<(), Obstacle> {
-        match self.with_data().find(|(_, facts)| facts.members.is_none()) {
-            Some((older, _)) if kept.repair.is_some() => {
-                Err(Obstacle::RepairBesideOlderAgent { node: keep.clone(), older: older.clone() })
-            }
-            _ => Ok(()),
-        }
     }
 }

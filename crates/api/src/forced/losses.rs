@@ -123,7 +123,7 @@ impl MemberReplies {
         }
         if let Some(why) = incomplete {
             let mut loss = format!("rows of {keep}, whose data may be incomplete ({why})");
-            // Only a repair has the lost nodes rebuilt, and older agents do not ask for one.
+            // Only a repair has the lost nodes rebuilt.
             if self.repair_of(keep).is_none() {
                 loss.push_str(
                     ". It may reuse GTIDs of the lost nodes: never add one of them with its old data",

@@ -31,7 +31,7 @@ pub enum SurvivorAnswer {
     Unreachable(String),
     /// An agent runs there, and has another cluster secret or a refused certificate.
     WrongSecret,
-    /// The agent is too old to understand the request.
+    /// The agent answers without its facts, so it must not count as lost.
     Unsupported,
 }
 
@@ -47,7 +47,7 @@ pub struct MemberReplies {
     with_other_secret: Vec<NodeId>,
     /// The voters that follow the leader of another cluster.
     moved: Vec<NodeId>,
-    older: Option<NodeId>,
+    without_facts: Option<NodeId>,
 }
 
 /// Returns whether so many voters have moved to another cluster that the rest can never elect a leader.
@@ -66,7 +66,7 @@ impl MemberReplies {
             lost: BTreeMap::new(),
             with_other_secret: Vec::new(),
             moved: Vec::new(),
-            older: None,
+            without_facts: None,
         };
         for (id, answer) in answers {
             match answer {
@@ -83,7 +83,7 @@ impl MemberReplies {
                     replies.lost.insert(id, why);
                 }
                 SurvivorAnswer::WrongSecret => replies.with_other_secret.push(id),
-                SurvivorAnswer::Unsupported => replies.older = Some(id),
+                SurvivorAnswer::Unsupported => replies.without_facts = Some(id),
             }
         }
         replies
@@ -205,8 +205,8 @@ impl MemberReplies {
 
     /// Checks what every choice needs: no election can succeed, and all survivors can be compared.
     fn ensure_deadlock(&self) -> Result<(), Obstacle> {
-        if let Some(id) = &self.older {
-            return Err(Obstacle::OlderAgent(id.clone()));
+        if let Some(id) = &self.without_facts {
+            return Err(Obstacle::NoFacts(id.clone()));
         }
         if let Some((id, leader)) = self.facts.iter().find_map(|(id, it)| Some((id, it.leader.as_ref()?))) {
             return Err(Obstacle::Leader { leader: leader.clone(), heard_by: id.clone() });

@@ -8,8 +8,8 @@ use xenon_election::NodeId;
 #[allow(missing_docs, reason = "the messages explain the fields")]
 pub enum Obstacle {
     /// A member does not report its state.
-    #[error("{0} answers, and its agent is of an older version")]
-    OlderAgent(NodeId),
+    #[error("{0} answers, but does not report its state")]
+    NoFacts(NodeId),
     /// The cluster has a leader.
     #[error("{leader} leads{}", if leader == heard_by { String::new() } else { format!(", and {heard_by} hears it") })]
     Leader { leader: NodeId, heard_by: NodeId },
@@ -62,16 +62,13 @@ pub enum Obstacle {
     /// The node with the best data has a fault that the agents cannot remove.
     #[error("{node} has the most recent data, but cannot be the primary: {why}")]
     CannotLead { node: NodeId, why: String },
-    /// The repair would leave a member with other rows.
-    #[error("{node} needs a repair, and the agent of {older} is too old to rebuild its node afterwards")]
-    RepairBesideOlderAgent { node: NodeId, older: NodeId },
 }
 
 impl Obstacle {
     /// Returns what the operator can do instead.
     pub fn hint(&self) -> String {
         let hint = match self {
-            Self::OlderAgent(_) => "upgrade that agent first, or stop it if its data is lost",
+            Self::NoFacts(_) => "see that agent's version and log, or stop it if its data is lost",
             Self::Leader { leader, heard_by } if leader == heard_by => {
                 "remove lost members through it: xenoncli cluster remove; while the cluster is paused, resume it \
                  first: xenoncli cluster resume"
@@ -112,7 +109,6 @@ impl Obstacle {
                 "resolve this fault, and try again. To go on without that node, see xenoncli repair --dry-run, or stop its \
                  agent so that it counts as lost"
             }
-            Self::RepairBesideOlderAgent { .. } => "upgrade that agent first",
         };
         hint.to_owned()
     }

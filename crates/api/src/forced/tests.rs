@@ -123,19 +123,6 @@ fn chooses_most_recent_survivor_and_lists_losses() {
 }
 
 #[test]
-fn repair_is_refused_beside_an_older_agent() {
-    let broken = |has| SurvivorFacts {
-        unfit: Some("error 1062".to_owned()),
-        members: Some(voters(5)),
-        ..replica(has)
-    };
-    let chosen = SurvivorFacts { repair: Some("rows are overwritten".to_owned()), ..broken(7) };
-    let beside = |other| describe(&asked(5, 5, &[(4, other), (5, chosen.clone())], true));
-    assert!(beside(broken(5)).starts_with("keep n5"));
-    assert!(beside(SurvivorFacts { members: None, ..broken(5) }).contains("the agent of n4 is too old"));
-}
-
-#[test]
 fn voters_without_a_record_stay_members_and_their_data_counts_as_lost() {
     let blank = SurvivorFacts::default;
     let plan = asked(3, 2, &[(1, blank()), (2, replica(7)), (3, blank())], true).unwrap();

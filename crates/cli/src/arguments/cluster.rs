@@ -1,7 +1,7 @@
 //! Arguments of `xenoncli cluster …`.
 
 use super::{Confirmed, EndArguments, FormatArguments};
-use crate::commands::events::{EventsArguments, LogArguments};
+use crate::commands::events::LogArguments;
 use clap::{Args, Subcommand, ValueEnum, ValueHint};
 use std::path::PathBuf;
 use xenon_election::Rejoin;
@@ -31,12 +31,6 @@ pub(crate) enum ClusterCommand {
         and only while the remaining members are healthy. An unlisted primary switches over first.\n\n\
         The command is safe to repeat. It needs no local agent, but one listed node must be a running member.")]
     Resize(Confirmed<ResizeArguments>),
-    /// The older form of xenoncli repair: force a primary after a permanent loss of quorum, or when every node may lack rows.
-    #[command(hide = true)]
-    ForceMajority(ForceArguments),
-    /// The older name of xenoncli switchover.
-    #[command(hide = true)]
-    Switchover(SwitchoverArguments),
     /// Suspend elections and failovers until resumed, for work on the network or on all agents.
     #[command(after_help = "Examples:\n  \
         xenoncli cluster pause\n  \
@@ -90,9 +84,6 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_enum, value_name = "auto|ask", conflicts_with = "node")]
         rejoin: Option<RejoinArgument>,
     },
-    /// The older name of xenoncli events.
-    #[command(hide = true)]
-    Events(EventsArguments),
     /// Search the events that the agents have stored on disk.
     #[command(after_help = "Examples:\n  \
         xenoncli cluster log --start-datetime '2020-01-01 10:00:00' --stop-datetime '2020-01-01 11:00:00'\n  \
@@ -195,16 +186,6 @@ pub(crate) struct SwitchoverArguments {
     /// Accept a site with a single server, whose commits wait for no replica.
     #[arg(long, requires = "site")]
     pub(crate) without_replica: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ForceArguments {
-    /// Show each node's data and the possible loss, and change nothing.
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-    /// Make this node the primary without a prompt. Its data becomes the cluster's data.
-    #[arg(long, value_name = "NODE", value_hint = ValueHint::Other, conflicts_with = "dry_run")]
-    pub(crate) confirm: Option<String>,
 }
 
 #[derive(Debug, Args)]

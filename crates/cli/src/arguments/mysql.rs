@@ -34,21 +34,15 @@ pub(crate) enum MysqlCommand {
     /// Turn the monitor off: do not restart mysqld when it exits.
     #[command(after_help = "Example:\n  xenoncli mysql stopmonitor")]
     Stopmonitor,
-    /// The older name of xenoncli rebuild.
+    /// The Go tool's name of xenoncli rebuild.
     #[command(hide = true)]
     Rebuildme(RebuildArguments),
-    /// The older name of xenoncli rebuild --cancel.
-    #[command(hide = true)]
-    Cancelrebuild,
-    /// The older name of xenoncli backup.
+    /// The Go tool's name of xenoncli backup.
     #[command(hide = true)]
     Backup(BackupArguments),
-    /// The older name of xenoncli backup --cancel and xenoncli restore --cancel.
+    /// The Go tool's name of xenoncli backup --cancel and xenoncli restore --cancel.
     #[command(hide = true)]
     Cancelbackup,
-    /// The older name of xenoncli restore.
-    #[command(hide = true)]
-    Restore(RestoreArguments),
     /// Set global variables of this host's server.
     #[command(after_help = "Examples:\n  \
         xenoncli mysql sysvar 'SET GLOBAL max_connections = 500'\n  \

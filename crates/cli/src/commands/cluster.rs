@@ -22,8 +22,6 @@ pub(crate) async fn run(command: ClusterCommand, access: &Access, output: Output
             return change::run(Change::RemoveIdle, options, access, output).await;
         }
         ClusterCommand::Resize(options) => return resize::run(options, access, output).await,
-        ClusterCommand::ForceMajority(options) => return majority::run(options, access, output).await,
-        ClusterCommand::Switchover(options) => return switchover::run(options, false, access, output).await,
         ClusterCommand::Pause(end) => {
             let request = match end.unix_ms() {
                 Some(until_unix_ms) => Request::PauseUntil { until_unix_ms },
@@ -54,7 +52,6 @@ pub(crate) async fn run(command: ClusterCommand, access: &Access, output: Output
             let priority = priority.and_then(|priority| priority.0);
             return execute(Request::SetPriority { node, priority }, &session, output).await;
         }
-        ClusterCommand::Events(options) => return events::run(options, access, output).await,
         ClusterCommand::Log(options) => return events::log(options, access, output).await,
         ClusterCommand::Status(format) => (&views::STATUS, format),
         ClusterCommand::Gtid(format) => (&views::GTID, format),

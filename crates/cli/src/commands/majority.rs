@@ -1,65 +1,26 @@
 //! Forces a primary (C6): chooses a primary when the nodes that answer cannot elect one.
 
-use crate::access::Access;
-use crate::arguments::ForceArguments;
 use crate::failure::{Failure, Outcome};
-use crate::names::Names;
 use crate::output::{self, Output};
-use crate::prompt::Prompter;
 use crate::session::Session;
 use crate::table::wrap_text;
-use crate::views::Object;
-use crate::warnings;
 use serde_json::json;
 use std::fmt::Write;
 use std::time::Instant;
 use xenon_api::{MajorityPlan, Obstacle};
-use xenon_election::NodeId;
-use xenon_operations::majority::{self, force};
+use xenon_operations::majority::force;
 pub(super) use xenon_operations::members::list as names;
 
 const WIDTH: usize = 100;
-
-pub(crate) async fn run(options: ForceArguments, access: &Access, output: Output) -> Outcome {
-    let session = Session::open(access).await?;
-    let answers = session.cluster().await;
-    warnings::cluster(session.local(), &answers)
-        .ensure_one_secret()
-        .map_err(|obstacle| refused(&obstacle))?;
-    let plan = plan(&session).await?;
-    if options.dry_run {
-        let known = session.names().await;
-        return match output {
-            Output::Json => output::json(&Object::new(json_fields(&plan))),
-            Output::Table => {
-                output::print(&format!("{}\nNothing was changed.", format_plan(&known.substitute_all(plan))))
-            }
-        };
-    }
-    carry_out(&session, &plan, options.confirm.as_deref(), output).await
-}
 
 pub(super) fn refused(obstacle: &Obstacle) -> Failure {
     Failure::new(obstacle.to_string()).hint(obstacle.hint())
 }
 
-/// Returns the best surviving node, and what would be lost.
-pub(super) async fn plan(session: &Session) -> Outcome<MajorityPlan> {
-    majority::plan(session, session.entry().await?.id.as_str()).await
-}
-
-/// Makes the confirmed node the primary. Without one, shows the plan and asks for the node.
-pub(super) async fn carry_out(
-    session: &Session,
-    plan: &MajorityPlan,
-    confirmed: Option<&str>,
-    output: Output,
-) -> Outcome {
+/// Makes the plan's node the primary. The operator must have confirmed it.
+pub(super) async fn carry_out(session: &Session, plan: &MajorityPlan, output: Output) -> Outcome {
     let known = session.names().await;
-    let node = match confirmed {
-        Some(name) => session.node(name).await?,
-        None => prompt_for_survivor(plan, &known)?,
-    };
+    let node = &plan.keep;
     let begun = Instant::now();
     let lost = plan.lost();
     force(session, node.as_str(), lost.clone()).await?;
@@ -70,26 +31,6 @@ pub(super) async fn carry_out(
         if lost.is_empty() { "none".to_owned() } else { names(&lost) }
     );
     output::done(output, node.as_str(), &known.substitute(&message))
-}
-
-/// Shows the consequences and asks the operator to type the surviving node's name.
-fn prompt_for_survivor(plan: &MajorityPlan, known: &Names) -> Outcome<NodeId> {
-    output::note(&format_plan(&known.substitute_all(plan.clone())));
-    let (mut from, mut to) = (std::io::stdin().lock(), std::io::stderr());
-    let cluster = known.title().unwrap_or_else(|| "the cluster".to_owned());
-    let keep = known.full(plan.keep.as_str());
-    let question = format!("To go on, type the name of the node that keeps {cluster}: {keep}");
-    let answer = Prompter { from: &mut from, to: &mut to }.ask(&question, "", |answer| Ok(answer.to_owned()));
-    let answer = answer.unwrap_or_default();
-    let is_named = |node: &str| node == answer || known.name(node) == Some(answer.as_str());
-    plan.nodes
-        .iter()
-        .find(|node| !node.is_lost && is_named(node.node.as_str()))
-        .map(|node| node.node.clone())
-        .ok_or_else(|| {
-            Failure::new("nothing was changed: the answer is not the name of a surviving node")
-                .hint(format!("in scripts: --confirm {}", plan.keep))
-        })
 }
 
 pub(super) fn format_plan(plan: &MajorityPlan) -> String {

@@ -34,10 +34,8 @@ pub(crate) async fn run(command: MysqlCommand, access: &Access, wanted: Option<O
         MysqlCommand::Startmonitor => Request::Monitor { on: true },
         MysqlCommand::Stopmonitor => Request::Monitor { on: false },
         MysqlCommand::Rebuildme(options) => return rebuild::run(&session, options, output).await,
-        MysqlCommand::Cancelrebuild => Request::CancelRebuild,
         MysqlCommand::Backup(options) => return backup::backup(&session, options, output).await,
         MysqlCommand::Cancelbackup => Request::CancelBackup,
-        MysqlCommand::Restore(options) => return backup::restore(options, false, access, output).await,
         MysqlCommand::Sysvar { statement } => Request::SetGlobals {
             assignments: parse_set(&statement).map_err(|why| {
                 Failure::new(format!("the statement is not accepted: {why}"))

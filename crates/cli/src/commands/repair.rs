@@ -19,7 +19,7 @@ use crate::views::Object;
 use crate::warnings;
 use clap::{Args, ValueHint};
 use serde_json::json;
-use xenon_api::{Command, MajorityPlan, Obstacle, Request};
+use xenon_api::{Command, Obstacle, Request};
 use xenon_diagnosis::{Remedy, Repair, RepairStep};
 use xenon_operations::majority::END_DELAY_TIMEOUT;
 
@@ -39,12 +39,6 @@ pub(crate) struct RepairArguments {
     /// Accept a site with a single server, whose commits wait for no replica.
     #[arg(long)]
     without_replica: bool,
-}
-
-/// A step, and the plan if it forces a primary.
-struct Proposal {
-    remedy: Remedy,
-    plan: Option<MajorityPlan>,
 }
 
 pub(crate) async fn run(options: RepairArguments, access: &Access, output: Output) -> Outcome {
@@ -67,31 +61,23 @@ pub(crate) async fn run(options: RepairArguments, access: &Access, output: Outpu
         output::note(&describe(&repair, None, &names));
         return Err(blocked(obstacle, &session).await.reworded(|text| names.substitute(text)));
     }
-    let proposal = match &repair.step {
+    let remedy = match &repair.step {
         None => None,
         Some(RepairStep::Choose(choices)) => {
             let offer = choices::Offer { cluster: &cluster, repair: &repair, choices, names: &names };
             return offer.run(&options, &session, output).await;
         }
-        Some(RepairStep::Run(remedy)) => Some(Proposal { remedy: remedy.clone(), plan: None }),
-        Some(RepairStep::ForcePrimary) => {
-            let plan = majority::plan(&session).await;
-            let plan = plan.inspect_err(|_| output::note(&describe(&repair, None, &names)))?;
-            let confirmed = options.confirm.as_deref().and_then(|name| names.find(name).ok());
-            let node = confirmed.map_or_else(|| plan.keep.to_string(), |node| node.to_string());
-            let remedy = Remedy::new(&plan.keep, Command::ForceMajority { node });
-            Some(Proposal { remedy, plan: Some(plan) })
-        }
+        Some(RepairStep::Run(remedy)) => Some(remedy),
     };
     if options.dry_run {
-        return show(&repair, proposal, &session, &names, output).await;
+        return show(&repair, remedy, &session, &names, output).await;
     }
-    output::note(&describe(&repair, proposal.as_ref(), &names));
-    let Some(proposal) = proposal else {
+    output::note(&describe(&repair, remedy, &names));
+    let Some(remedy) = remedy else {
         return Err(Failure::new("nothing was changed: the agents cannot repair this")
             .hint("follow the advice above; xenoncli status shows all problems"));
     };
-    take(proposal, options, &session, &names, access, output).await
+    take(remedy, options, &session, &names, access, output).await
 }
 
 async fn blocked(obstacle: &Obstacle, session: &Session) -> Failure {
@@ -201,11 +187,11 @@ fn name_to_confirm(remedy: &Remedy) -> Option<&str> {
     }
 }
 
-fn describe(repair: &Repair, proposal: Option<&Proposal>, names: &Names) -> String {
+fn describe(repair: &Repair, remedy: Option<&Remedy>, names: &Names) -> String {
     let mut lines = vec![("Problem:", repair.problem.clone())];
     lines.extend(repair.manual.iter().map(|remedy| ("First:", format!("if you can, {remedy}"))));
-    if let Some(proposal) = proposal {
-        let (step, risk) = explain(&proposal.remedy);
+    if let Some(remedy) = remedy {
+        let (step, risk) = explain(remedy);
         lines.extend([("Step:", step), ("Risk:", risk.to_owned())]);
     }
     let title = names.title().map(|title| title + "\n").unwrap_or_default();
@@ -220,67 +206,50 @@ fn labelled(lines: Vec<(&str, String)>, names: &Names) -> String {
     lines.into_iter().map(line).collect()
 }
 
-fn json_fields(
-    repair: Option<&Repair>,
-    proposal: Option<&Proposal>,
-) -> Vec<(&'static str, serde_json::Value)> {
-    let remedy = proposal.map(|proposal| &proposal.remedy);
-    let mut fields = match proposal.and_then(|proposal| proposal.plan.as_ref()) {
-        Some(plan) => majority::json_fields(plan),
-        None => vec![("ok", json!(true))],
-    };
-    fields.extend([
+fn json_fields(repair: Option<&Repair>, remedy: Option<&Remedy>) -> Vec<(&'static str, serde_json::Value)> {
+    vec![
+        ("ok", json!(true)),
         ("problem", json!(repair.map(|repair| &repair.problem))),
         ("manual", json!(repair.map_or(&[][..], |repair| &repair.manual))),
         ("step", json!(remedy)),
         ("risk", json!(remedy.map(|remedy| explain(remedy).1))),
         ("confirm", json!(remedy.and_then(name_to_confirm))),
-    ]);
-    fields
+    ]
 }
 
 async fn show(
     repair: &Repair,
-    proposal: Option<Proposal>,
+    remedy: Option<&Remedy>,
     session: &Session,
     names: &Names,
     output: Output,
 ) -> Outcome {
     if output == Output::Json {
-        return output::json(&Object::new(json_fields(Some(repair), proposal.as_ref())));
+        return output::json(&Object::new(json_fields(Some(repair), remedy)));
     }
-    let mut text = describe(repair, proposal.as_ref(), names);
-    match proposal {
-        Some(Proposal { plan: Some(plan), .. }) => {
-            text += &format!("\n{}\n", majority::format_plan(&names.substitute_all(plan)));
-        }
-        Some(Proposal { remedy: Remedy { command: Command::PromoteSite { site }, .. }, .. }) => {
-            output::print(&text)?;
-            return site::promote(session, site, true, None, output).await;
-        }
-        _ => {}
+    let text = describe(repair, remedy, names);
+    if let Some(Remedy { command: Command::PromoteSite { site }, .. }) = remedy {
+        output::print(&text)?;
+        return site::promote(session, site.clone(), true, None, output).await;
     }
     output::print(&format!("{text}Nothing was changed."))
 }
 
 async fn take(
-    Proposal { remedy, plan }: Proposal,
+    remedy: &Remedy,
     options: RepairArguments,
     session: &Session,
     names: &Names,
     access: &Access,
     output: Output,
 ) -> Outcome {
-    let Some(name) = name_to_confirm(&remedy) else {
+    let Some(name) = name_to_confirm(remedy) else {
         ask_for_yes(&options, names)?;
-        return take_lossless(&remedy, session, access, output).await;
+        return take_lossless(remedy, session, access, output).await;
     };
     if options.yes {
         return Err(Failure::new("nothing was changed: --yes does not confirm a step that can lose commits")
             .hint(format!("see what may be lost with --dry-run, and confirm with --confirm {name}")));
-    }
-    if let Some(plan) = plan {
-        return majority::carry_out(session, &plan, options.confirm.as_deref(), output).await;
     }
     if let Command::PromoteSite { site } = &remedy.command {
         return site::promote(session, site.clone(), false, options.confirm, output).await;

@@ -1,4 +1,4 @@
-//! `switchover`, `cluster switchover`: a planned handover to any node, with a check for blockers.
+//! `switchover`: a planned handover to any node, with a check for blockers.
 
 use crate::access::Access;
 use crate::arguments::SwitchoverArguments;

@@ -182,7 +182,7 @@ mod tests {
         const REQUEST_WINDOW: Duration = Duration::from_secs(30);
         let (begin, caller) = (Instant::now(), Caller(Caller::FIRST));
         let mut asked =
-            AuditedRequest { by: "a@b".into(), what: "cluster switchover".into(), caller, answered: None };
+            AuditedRequest { by: "a@b".into(), what: "switchover".into(), caller, answered: None };
         // A switchover may wait long for its blockers.
         let late = begin + Duration::from_secs(3000);
         assert!(asked.counts_for(late, REQUEST_WINDOW));

@@ -499,10 +499,7 @@ mod tests {
             ..TraceMetadata::default()
         };
         let cause = |planned, why, by| cause_of(&from, planned, &details(why, by));
-        assert_eq!(
-            cause(true, Some("cluster switchover"), Some("x@y")),
-            "a:1 hands over: cluster switchover, asked by x@y"
-        );
+        assert_eq!(cause(true, Some("switchover"), Some("x@y")), "a:1 hands over: switchover, asked by x@y");
         assert_eq!(cause(true, None, None), "a:1 hands over by itself");
         assert_eq!(cause(false, Some("mysqld hangs"), None), "a:1 cannot serve any more: mysqld hangs");
         assert_eq!(cause(false, None, None), "a:1 found this node ahead of itself");

@@ -1,4 +1,4 @@
-//! `cluster switchover`: a planned handover (T1), after a check for what blocks it.
+//! `switchover`: a planned handover (T1), after a check for what blocks it.
 
 pub(crate) mod activity;
 mod catch_up;

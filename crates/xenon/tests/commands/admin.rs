@@ -110,10 +110,10 @@ fn legacy_forms_work_without_warnings() {
         ("mysql creatuser", "createuser"),
         ("cluser status", "cluster"),
         ("perf quickstack --tool strace", "eu-stack"),
-        ("cluster switchover --at yesterday", "tomorrow 04:00"),
-        ("cluster switchover --at +1m --dry-run", "cannot be used with"),
-        ("cluster switchover --at +1m --cancel", "cannot be used with"),
-        ("cluster switchover --at +800h", "more than 30 days away"),
+        ("switchover --at yesterday", "tomorrow 04:00"),
+        ("switchover --at +1m --dry-run", "cannot be used with"),
+        ("switchover --at +1m --cancel", "cannot be used with"),
+        ("switchover --at +800h", "more than 30 days away"),
     ] {
         let before = stage.agents[0].told().len();
         let outcome = stage.run(0, line);
@@ -327,7 +327,7 @@ fn schedules_switchover_on_the_leader() {
     });
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     let now = u64::try_from(now.as_millis()).unwrap();
-    let outcome = stage.run(1, &format!("cluster switchover {} --at +2h --wait 60", ids[1]));
+    let outcome = stage.run(1, &format!("switchover {} --at +2h --wait 60", ids[1]));
     assert_eq!((outcome.code, outcome.out.trim()), (0, "scheduled"), "{outcome:?}");
     let told = stage.agents[0].told();
     let Some(Request::PlanSwitchover { target, at_unix_ms, wait_ms: 60_000 }) = told.last() else {
@@ -337,7 +337,7 @@ fn schedules_switchover_on_the_leader() {
     let later = at_unix_ms - now;
     assert!((7_200_000..7_260_000).contains(&later), "{later}");
 
-    let outcome = stage.run(1, "cluster switchover --cancel");
+    let outcome = stage.run(1, "switchover --cancel");
     assert_eq!(outcome.code, 1, "{outcome:?}");
     assert!(outcome.err.starts_with("xenoncli: no switchover is scheduled"), "{}", outcome.err);
     assert_eq!(stage.agents[0].told().last(), Some(&Request::CancelSwitchover));

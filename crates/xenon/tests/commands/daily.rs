@@ -10,10 +10,7 @@ fn daily_commands_do_what_the_long_ones_do() {
     let stage = cluster(2);
     for (daily, long) in [
         ("backup --to=/b --detach", "mysql backup --to=/b --detach"),
-        ("restore --from=/b --detach", "mysql restore --from=/b --detach"),
         ("rebuild --dry-run", "mysql rebuildme --dry-run"),
-        ("switchover --cancel", "cluster switchover --cancel"),
-        ("events --limit 3", "cluster events --limit 3"),
     ] {
         let did = |line| {
             let Outcome { code, out, err } = stage.run(0, line);

@@ -78,7 +78,7 @@ fn handover_abort_during_wait_is_not_a_failure() {
             }))
         })
     });
-    let outcome = stage.run(0, &format!("cluster switchover {target} --wait 10"));
+    let outcome = stage.run(0, &format!("switchover {target} --wait 10"));
     assert_eq!(outcome.code, 0, "{outcome:?}");
 }
 

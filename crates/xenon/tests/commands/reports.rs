@@ -190,7 +190,7 @@ fn stage_with_reports() -> Stage {
     before.head.kind = ReportKind::Switchover;
     before.head.began_unix_ms -= 60_000;
     before.head.by = Some("root@db1".to_owned());
-    before.head.cause = "10.0.0.3:8801 hands over: cluster switchover".to_owned();
+    before.head.cause = "10.0.0.3:8801 hands over: switchover".to_owned();
     with_reports(&stage, 0, vec![before]);
     with_reports(&stage, 1, vec![report()]);
     with_reports(&stage, 2, Vec::new());
@@ -311,7 +311,7 @@ fn events_of_all_nodes_by_time() {
         stage.agents[place].event_at(OLD + after, kind, text);
     }
     let ids = stage.ids();
-    let outcome = run_cli(&stage, 1, "cluster events");
+    let outcome = run_cli(&stage, 1, "events");
     let line = |time: &str, place: usize, rest: &str| format!("2020-01-01 {time}  {}  {rest}\n", ids[place]);
     let lines = [
         line("10:00:12.345", 0, "mysqld    mysqld has died"),
@@ -320,14 +320,11 @@ fn events_of_all_nodes_by_time() {
         line("11:00:12.345", 1, "operator  cluster pause, asked by root@db1 (10.0.0.9)"),
     ];
     assert_eq!((outcome.out, outcome.err), (lines.concat(), String::new()));
-    assert_eq!(run_cli(&stage, 0, "cluster events --limit 1").out, lines[3]);
-    assert_eq!(
-        run_cli(&stage, 0, "cluster events --kind trouble --kind OPERATOR").out,
-        lines[1].clone() + &lines[3]
-    );
-    assert_eq!(run_cli(&stage, 0, &format!("cluster events --node {}", ids[0])).out, lines[..2].concat());
-    assert_eq!(run_cli(&stage, 0, "cluster events --since 1s").out, "");
-    let json = run_cli(&stage, 0, "cluster events --kind operator -o json").json();
+    assert_eq!(run_cli(&stage, 0, "events --limit 1").out, lines[3]);
+    assert_eq!(run_cli(&stage, 0, "events --kind trouble --kind OPERATOR").out, lines[1].clone() + &lines[3]);
+    assert_eq!(run_cli(&stage, 0, &format!("events --node {}", ids[0])).out, lines[..2].concat());
+    assert_eq!(run_cli(&stage, 0, "events --since 1s").out, "");
+    let json = run_cli(&stage, 0, "events --kind operator -o json").json();
     assert_eq!((json["kind"].as_str(), json["unix_ms"].as_u64()), (Some("operator"), Some(OLD + 3_600_000)));
 
     let log = |words: &str| run_cli(&stage, 0, &format!("cluster log {words}"));
@@ -338,10 +335,10 @@ fn events_of_all_nodes_by_time() {
     let wrong = log("--start-datetime '2020-01-02' --stop-datetime '2020-01-01'");
     assert_eq!(wrong.code, 2, "{wrong:?}");
     assert_eq!(log("--start-datetime yesterday").code, 2);
-    assert_eq!(run_cli(&stage, 0, "cluster events --kind nonsense").code, 2);
+    assert_eq!(run_cli(&stage, 0, "events --kind nonsense").code, 2);
     // The output names the unreachable node and still covers the others.
     stage.stop(1);
-    let outcome = run_cli(&stage, 0, "cluster events");
+    let outcome = run_cli(&stage, 0, "events");
     assert_eq!(outcome.out, lines[..2].concat());
     assert!(outcome.err.contains(&format!("cannot get the events of {}", ids[1])), "{}", outcome.err);
 }
@@ -355,7 +352,7 @@ fn events_are_followed_while_an_agent_is_down_and_back() {
     let mut child = std::process::Command::new(env!("CARGO_BIN_EXE_xenoncli"))
         .arg("-c")
         .arg(config)
-        .args(["cluster", "events", "--follow", "-o", "json"])
+        .args(["events", "--follow", "-o", "json"])
         .env_clear()
         .stdin(Stdio::null())
         .stdout(Stdio::piped())

@@ -285,10 +285,7 @@ impl Test {
         }
         let survivor = 3 - lost[0] - lost[1];
         release
-            .xenoncli::<Value>(
-                survivor,
-                &format!("cluster force-majority --confirm {}", release.pod(survivor)),
-            )
+            .xenoncli::<Value>(survivor, &format!("repair --confirm {}", release.pod(survivor)))
             .await
             .map(drop)
     }

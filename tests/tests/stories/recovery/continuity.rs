@@ -46,7 +46,7 @@ async fn forced_majority_leaves_the_degraded_primarys_history(shop: &mut Shop) -
 
     shop.cluster.start_agent(survivor)?;
     let endpoint = &shop.cluster.node(survivor)?.endpoint.clone();
-    command(shop, survivor, &["cluster", "force-majority", "--confirm", endpoint]).await?;
+    command(shop, survivor, &["repair", "--confirm", endpoint]).await?;
     shop.add_orders().await?;
     archive::wait_until_restorable(&shop.cluster).await?;
     let reason = "history 1 of the archive has ended: an election was forced";

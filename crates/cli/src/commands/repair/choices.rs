@@ -1,6 +1,6 @@
 //! The ways to force a primary: `repair` lists each with what it loses, and takes the one that the operator names.
 
-use super::{Proposal, RepairArguments, describe, explain, json_fields, labelled};
+use super::{RepairArguments, describe, explain, json_fields, labelled};
 use crate::commands::majority::{self, format_plan, refused};
 use crate::commands::site::promote;
 use crate::failure::{Failure, Outcome};
@@ -35,14 +35,14 @@ impl Offer<'_> {
         };
         match &choice.site {
             Some(site) => promote::carry_out(session, site, &choice.plan, output).await,
-            None => majority::carry_out(session, &choice.plan, Some(choice.plan.keep.as_str()), output).await,
+            None => majority::carry_out(session, &choice.plan, output).await,
         }
     }
 
     fn confirmed(&self, name: &str, without_replica: bool) -> Outcome<Choice> {
         let choice =
             self.named(name).inspect_err(|_| output::note(&describe(self.repair, None, self.names)))?;
-        output::note(&describe(self.repair, Some(&proposal(&choice)), self.names));
+        output::note(&describe(self.repair, Some(&Remedy::of_choice(&choice)), self.names));
         if self.is_site(name) && choice.replicas.is_empty() && !without_replica {
             let command = format!("xenoncli repair --confirm {name}");
             return Err(promote::needs_replica(&choice.plan.keep, name, &command));
@@ -124,16 +124,14 @@ impl Offer<'_> {
     /// The top-level fields describe the first choice.
     fn json_fields(&self) -> Vec<(&'static str, Value)> {
         let first = self.choices.first();
-        let mut fields = json_fields(Some(self.repair), first.map(proposal).as_ref());
+        let mut fields = json_fields(Some(self.repair), first.map(Remedy::of_choice).as_ref());
         fields.retain(|(key, _)| *key != "confirm");
+        let plan = first.into_iter().flat_map(|choice| majority::json_fields(&choice.plan));
+        fields.extend(plan.filter(|(key, _)| *key != "ok"));
         fields.push(("confirm", json!(first.map(name_of))));
         fields.push(("choices", self.choices.iter().map(choice_json).collect()));
         fields
     }
-}
-
-fn proposal(choice: &Choice) -> Proposal {
-    Proposal { remedy: Remedy::of_choice(choice), plan: Some(choice.plan.clone()) }
 }
 
 /// Returns the site's name if that takes this choice, and else the node's.

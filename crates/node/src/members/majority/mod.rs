@@ -1,4 +1,4 @@
-//! C6: recovery from the permanent loss of a quorum (`cluster force-majority`).
+//! C6: recovery from the permanent loss of a quorum (`repair`).
 //!
 //! The node collects the survivors' positions for the operator. After the operator confirms, the election core
 //! continues without the lost members.
@@ -17,7 +17,7 @@ use xenon_api::{Envelope, LastPrimary, SurvivorFacts, span};
 use xenon_election::{Message, NodeId};
 use xenon_gtid::GtidSet;
 
-/// The status suggests `force-majority` after this long without a quorum.
+/// The status suggests `repair` after this long without a quorum.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Tracks the facts that a recovery from quorum loss needs.

@@ -1,19 +1,10 @@
-//! The commands that keep working under an older name. Help, messages and the manual use only the current names.
+//! The Go tool's names of commands, which keep working. Help, messages and the manual use only the current names.
 
-/// Each older command, its current form, and any difference.
-pub(crate) const OLDER: &[(&str, &str, &str)] = &[
-    ("cluster events", "events", ""),
-    (
-        "cluster force-majority",
-        "repair",
-        "It always forces a primary, and takes `--dry-run` and `--confirm NODE`. Its JSON has `keep`, `lost`, `nodes` and `losses`.",
-    ),
-    ("cluster switchover", "switchover", "It asks no question."),
+/// Each such command, its current form, and any difference.
+pub(crate) const GO_TOOL_COMMANDS: &[(&str, &str, &str)] = &[
     ("mysql backup", "backup", ""),
     ("mysql cancelbackup", "backup --cancel", "It also cancels a restore."),
-    ("mysql cancelrebuild", "rebuild --cancel", ""),
     ("mysql rebuildme", "rebuild", "It rebuilds this host's node, and asks no question."),
-    ("mysql restore", "restore", "It asks no question."),
     ("raft add", "cluster add", ""),
     ("raft disablechecksemisync", "", "It does nothing: commits still wait for their acknowledgement."),
     ("raft enablechecksemisync", "", "It does nothing: the agent always manages semi-sync."),
@@ -25,9 +16,9 @@ pub(crate) const OLDER: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Returns the current form of an older command, if it has one.
+/// Returns the current form of a command of the Go tool, if it has one.
 pub(crate) fn current_form(command: &str) -> Option<&'static str> {
-    let (_, current, _) = OLDER.iter().find(|(older, ..)| *older == command)?;
+    let (_, current, _) = GO_TOOL_COMMANDS.iter().find(|(name, ..)| *name == command)?;
     (!current.is_empty()).then_some(current)
 }
 
@@ -38,7 +29,7 @@ mod tests {
     use clap::{Command, CommandFactory};
 
     #[test]
-    fn the_hidden_subcommands_are_the_older_ones() {
+    fn the_hidden_subcommands_are_those_of_the_go_tool() {
         let root = Arguments::command();
         let mut hidden = Vec::new();
         // The playground has a hidden command for its own use.
@@ -47,16 +38,16 @@ mod tests {
             hidden.extend(names.map(|name| format!("{} {name}", group.get_name())));
         }
         hidden.sort();
-        assert_eq!(hidden, OLDER.iter().map(|(older, ..)| *older).collect::<Vec<_>>());
+        assert_eq!(hidden, GO_TOOL_COMMANDS.iter().map(|(name, ..)| *name).collect::<Vec<_>>());
     }
 
     #[test]
-    fn help_names_no_older_command() {
+    fn help_names_no_command_of_the_go_tool() {
         fn visit(command: &mut Command) {
             let help = command.render_long_help().to_string();
             let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
-            for (older, ..) in OLDER {
-                assert!(!help.contains(older), "the help of {} names {older}", command.get_name());
+            for (name, ..) in GO_TOOL_COMMANDS {
+                assert!(!help.contains(name), "the help of {} names {name}", command.get_name());
             }
             command.get_subcommands_mut().filter(|sub| !sub.is_hide_set()).for_each(visit);
         }
