@@ -46,8 +46,7 @@ pub enum Request {
         /// Add them as non-voting replicas.
         idle: bool,
     },
-    /// Form a cluster from one node's data, and rebuild the other nodes from it. This is separate from
-    /// [`Request::ClusterAdd`] because an older agent would ignore `keep`, and form a cluster that elects no leader.
+    /// Form a cluster from one node's data, and rebuild the other nodes from it.
     FormAround {
         /// Endpoints.
         nodes: Vec<NodeId>,
@@ -120,8 +119,7 @@ pub enum Request {
         /// How long to wait for blockers to end, milliseconds, at most an hour.
         wait_ms: u64,
     },
-    /// T1: schedule a switchover (leader only). This is separate from [`Request::Switchover`] because an older agent
-    /// would ignore the time, and switch over at once.
+    /// T1: schedule a switchover (leader only).
     PlanSwitchover {
         /// The wanted successor.
         target: Option<NodeId>,
@@ -138,9 +136,8 @@ pub enum Request {
         drain: DrainId,
         /// How long the leader waits for the answer, milliseconds.
         timeout_ms: u64,
-        /// The statements to let through meanwhile. Older leaders omit it, and do not know [`crate::Response::Draining`].
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        pass: Option<DrainPass>,
+        /// The statements to let through meanwhile.
+        pass: DrainPass,
     },
     /// Between agents: the handover was aborted, and clients continue on the same primary.
     ReleaseClients {
@@ -161,8 +158,7 @@ pub enum Request {
     },
     /// T4: no node campaigns, and no leader steps down for a lost lease (leader only).
     Pause,
-    /// T4: pause until a given time. This is separate from [`Request::Pause`] because an older agent would ignore the
-    /// time, and pause indefinitely.
+    /// T4: pause until a given time.
     PauseUntil {
         /// The end time, in Unix milliseconds.
         until_unix_ms: u64,
@@ -235,8 +231,7 @@ pub enum Request {
     Restore(RestoreOptions),
     /// Between agents: return this node's data size, server address and copy methods.
     DonorFacts {
-        /// The recipient can also copy by stream, so the donor does not refuse where CLONE is not possible.
-        #[serde(default)]
+        /// Always `true`, or a donor of 0.4.0 would offer only CLONE.
         streams: bool,
         /// S5: the last acceptance of tables that the recipient knows. A donor that has missed it refuses.
         #[serde(default)]
@@ -366,7 +361,7 @@ pub enum Request {
         digests: Vec<(String, String)>,
         /// Read the credentials from the configuration again. The answer does not wait for that.
         reload: bool,
-        /// If the node uses only these values, also give them to the accounts on its server. Older agents ignore this.
+        /// If the node uses only these values, also give them to the accounts on its server.
         #[serde(default)]
         enforce: bool,
     },
@@ -628,17 +623,5 @@ mod tests {
         ] {
             assert_eq!(told(json), words);
         }
-    }
-
-    #[test]
-    fn an_older_agent_asks_for_facts_without_streams() {
-        let old: Request = serde_json::from_str(r#"{"do":"donor_facts"}"#).expect("the old words");
-        assert_eq!(old, Request::DonorFacts { streams: false, tables_accepted: 0 });
-        let old: Request = serde_json::from_str(
-            r#"{"do":"rebuild","from":null,"method":"clone","force":false,"throttle_mib_s":null,"dry_run":true}"#,
-        )
-        .expect("the old words");
-        let Request::Rebuild(options) = old else { panic!("{old:?}") };
-        assert_eq!(options.method, Some(crate::CopyMethod::Clone));
     }
 }

@@ -258,13 +258,13 @@ pub struct DonorFacts {
     /// `@@version` of its server.
     #[serde(default)]
     pub version: String,
-    /// Why its server cannot be copied by CLONE. Only for a recipient that can copy by stream (`streams`).
+    /// Why its server cannot be copied by CLONE.
     #[serde(default)]
     pub no_clone: Option<String>,
     /// The tools for streams on its host.
     #[serde(default)]
     pub tools: Vec<ToolFacts>,
-    /// Whether it can serve a logical copy, or why not. Agents that do not know the method omit it.
+    /// Whether it can serve a logical copy, or why not. `None` only until the donor has checked.
     #[serde(default)]
     pub logical: Option<Result<(), String>>,
 }

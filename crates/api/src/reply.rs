@@ -148,7 +148,7 @@ pub enum Response {
         /// The numbers so far.
         counts: crate::TransactionCounts,
     },
-    /// To [`Request::DrainClients`] with `pass`, while the port has not drained.
+    /// To [`Request::DrainClients`], while the port has not drained.
     Draining {
         /// The client hosts whose open work makes no progress.
         stalled: Vec<std::net::IpAddr>,

@@ -25,7 +25,7 @@ pub(crate) fn exit(failure: &Failure) -> Exit {
     match failure.kind() {
         Kind::Usage => Exit::Usage,
         Kind::NoPrimary => Exit::NoPrimary,
-        Kind::NoReply(_) | Kind::Unsupported | Kind::Other => Exit::Failed,
+        Kind::NoReply(_) | Kind::Other => Exit::Failed,
     }
 }
 
@@ -47,7 +47,6 @@ pub(crate) fn of_call(error: &ChannelError) -> Failure {
         ChannelError::Unreachable { reason, .. } => Silence::Unreachable(reason.clone()),
         ChannelError::Timeout { after, .. } => Silence::Timeout(*after),
         _ if error.is_distrust() => Silence::WrongSecret,
-        _ if error.is_unsupported() => return failure.of_kind(Kind::Unsupported),
         _ => return failure,
     };
     failure.of_kind(Kind::NoReply(silence))
@@ -65,7 +64,6 @@ mod tests {
             status: 400,
             body: "this agent speaks protocol version 2, the caller 1".to_owned(),
         };
-        assert_eq!(of_call(&error).kind(), &Kind::Unsupported);
         assert_eq!(
             text(&of_call(&error)),
             "xenoncli: 10.0.0.1:8801: this agent speaks protocol version 2, the caller 1\n  \

@@ -36,7 +36,7 @@ impl Names {
         let mut members: Vec<Member> = newest
             .into_iter()
             .flat_map(|status| &status.members)
-            // An older agent's member list has no names.
+            // The leader may have yet to record a member's name.
             .map(|member| Member {
                 id: member.id.to_string(),
                 name: member.name.clone().or_else(|| own(member.id.as_str())),

@@ -2,10 +2,10 @@
 //! server.
 //!
 //! A command holds the cluster while a quorum of the voters grants its claim, and any two quorums share a voter. A
-//! timeout or a refusal grants nothing. Only an agent that is too old to know claims counts without granting one.
+//! timeout or a refusal grants nothing.
 
 use crate::overlap::not_begun;
-use crate::{ANSWER_TIMEOUT, Agents, Failure, Kind, Outcome, Wait, ask};
+use crate::{ANSWER_TIMEOUT, Agents, Failure, Outcome, Wait, ask};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
@@ -185,7 +185,6 @@ impl<'a, A: Agents> Claimant<'a, A> {
             Ok(Response::Claimed { holder }) if holder.id == self.id => Grant::Given,
             Ok(Response::Claimed { holder }) => Grant::HeldBy(holder),
             Ok(_) => Grant::Unknown(Failure::unexpected_response(node)),
-            Err(failure) if *failure.kind() == Kind::Unsupported => Grant::Given,
             Err(failure) => Grant::Unknown(failure),
         }
     }

@@ -21,8 +21,6 @@ pub struct Failure {
 pub enum Kind {
     /// An agent gave no reply.
     NoReply(Silence),
-    /// An agent is too old to know the request.
-    Unsupported,
     /// An argument is invalid, such as an unknown node.
     Usage,
     /// The caller has asked for the primary, and there is none.

@@ -4,7 +4,6 @@ use crate::resize::{Resize, ResizeStep};
 use crate::restart::commits_would_stall;
 use crate::rolling::blocker::{self, Blocker, Settling, Unfit};
 use crate::rolling::order::{self, Step};
-use crate::rolling::versions;
 use crate::{Answer, Failure};
 use xenon_api::{Code, JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
@@ -206,17 +205,6 @@ fn restart_must_not_stall_commits() {
     let mut pair = cluster(0, |status| status.members.retain(|member| member.id.as_str() != SECOND));
     pair.remove(1);
     assert_eq!(of(&pair), None);
-}
-
-#[test]
-fn refuses_only_agents_of_the_first_release() {
-    let released = |id, settings: &str| {
-        there(NodeStatus { version: "0.1.0".to_owned(), settings: settings.to_owned(), ..replica(id) })
-    };
-    let answers = [released(SECOND, ""), released(THIRD, "LogLevel:[INFO]")];
-    assert_eq!(versions::check(&answers, &[THIRD.to_owned()]), Ok(()));
-    let failure = versions::check(&answers, &[SECOND, THIRD].map(str::to_owned)).expect_err("too old");
-    assert!(failure.what().contains(SECOND) && !failure.what().contains(THIRD), "{failure:?}");
 }
 
 fn resize_step(answers: &[Answer], members: &[&str], remove_only: bool) -> Result<ResizeStep, String> {

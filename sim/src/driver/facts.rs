@@ -29,5 +29,6 @@ impl World {
 pub(super) fn donor_facts(known: DonorFacts) -> Reply {
     let tool =
         ToolFacts { method: CopyMethod::Mariabackup, version: Some(String::new()), lacks: String::new() };
-    Reply::Ok(Response::Donor(Box::new(DonorFacts { data_bytes: 1, tools: vec![tool], ..known })))
+    let logical = Some(Err("it is not simulated".to_owned()));
+    Reply::Ok(Response::Donor(Box::new(DonorFacts { data_bytes: 1, tools: vec![tool], logical, ..known })))
 }

@@ -78,11 +78,7 @@ impl AgentClient {
                 _ if error.is_distrust() => Some(Silence::WrongSecret),
                 _ => None,
             };
-            Problem {
-                silence: silence.map(Box::new),
-                is_unsupported: error.is_unsupported(),
-                ..Problem::bad_gateway(error.to_string())
-            }
+            Problem { silence: silence.map(Box::new), ..Problem::bad_gateway(error.to_string()) }
         })
     }
 

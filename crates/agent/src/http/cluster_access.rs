@@ -117,9 +117,6 @@ impl App {
 
 /// Converts the error of a call that got no reply.
 fn failure(problem: Problem) -> Failure {
-    if problem.is_unsupported {
-        return Failure::new(problem.detail).hint(problem.hint).of_kind(Kind::Unsupported);
-    }
     let silence = problem.silence.map_or_else(|| Silence::Other(problem.detail.clone()), |silence| *silence);
     Failure::new(problem.detail).hint(problem.hint).of_kind(Kind::NoReply(silence))
 }
@@ -129,7 +126,7 @@ pub(super) fn problem(failure: Failure) -> Problem {
     let hint = failure.hint_text().unwrap_or("see GET /api/v1/cluster").to_owned();
     match failure.kind() {
         Kind::Usage => Problem::bad_request(what, hint),
-        Kind::NoReply(_) | Kind::Unsupported => Problem { hint, ..Problem::bad_gateway(what) },
+        Kind::NoReply(_) => Problem { hint, ..Problem::bad_gateway(what) },
         Kind::NoPrimary | Kind::Other => Problem::refused(Refusal::new(what, hint)),
     }
 }

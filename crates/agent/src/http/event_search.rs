@@ -190,8 +190,7 @@ pub(super) async fn events(
             match answer {
                 Ok(AgentResponse::Events(page)) => {
                     gap |= page.gap;
-                    // Older agents ignore the text filter.
-                    of_nodes.push(wanted.pick(page.events));
+                    of_nodes.push(page.events);
                 }
                 _ => unanswered.push(id),
             }

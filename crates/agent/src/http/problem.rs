@@ -30,9 +30,6 @@ pub(crate) struct Problem {
     /// The kind of connection failure, if a call to another agent failed.
     #[serde(skip)]
     pub(crate) silence: Option<Box<Silence>>,
-    /// The other agent is too old to know the request.
-    #[serde(skip)]
-    pub(crate) is_unsupported: bool,
 }
 
 impl Problem {
@@ -45,7 +42,6 @@ impl Problem {
             ask: None,
             retry_after_s: None,
             silence: None,
-            is_unsupported: false,
         }
     }
 

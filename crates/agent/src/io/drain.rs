@@ -55,7 +55,7 @@ pub(super) async fn drain_ports(context: Arc<Context>, drain: DrainId, ports: Ve
     context.report(Input::PortsDrained { drain, late }).await;
 }
 
-/// An agent that is down, or too old to know the request, fails at once and is not waited for.
+/// An agent that is down fails at once and is not waited for.
 async fn drain_round(
     context: &Context,
     node: &NodeId,
@@ -63,7 +63,7 @@ async fn drain_round(
     pass: DrainPass,
     left: Duration,
 ) -> Progress {
-    let request = Request::DrainClients { drain, timeout_ms: ROUND_MS, pass: Some(pass) };
+    let request = Request::DrainClients { drain, timeout_ms: ROUND_MS, pass };
     // The last round may take a little longer than the drain, so that a drained port is not reported as late.
     let limit = left.clamp(Duration::from_millis(2 * ROUND_MS), ROUND_TIMEOUT);
     match tokio::time::timeout(limit, context.ask(node, request, ROUND_TIMEOUT * 2)).await {
@@ -92,18 +92,14 @@ pub(crate) async fn await_drain(
     router: Option<Router>,
     caller: Caller,
     timeout: Duration,
-    pass: Option<DrainPass>,
+    pass: DrainPass,
 ) {
-    let is_older_leader = pass.is_none();
     let drained = match router {
-        Some(router) => router.drain_round(pass.unwrap_or_default(), timeout).await,
+        Some(router) => router.drain_round(pass, timeout).await,
         None => Ok(()),
     };
     let reply = match drained {
         Ok(()) => Reply::done("the client port is drained"),
-        Err(_) if is_older_leader => {
-            Reply::refused("transactions are still open at the client port", "raise client.drain")
-        }
         Err(stalled) => Reply::Ok(Response::Draining { stalled }),
     };
     context.answer(caller, reply).await;

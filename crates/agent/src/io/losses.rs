@@ -45,7 +45,7 @@ async fn ask(context: &Context, node: &NodeId, request: Request) -> LostMemberAn
         Ok(Reply::Ok(Response::LostCommits(commits))) => LostMemberAnswer::Counted(*commits),
         Ok(Reply::Refused(refusal)) => LostMemberAnswer::NotCounted(refusal.what),
         Ok(Reply::Ok(_)) | Err(ChannelError::Refused { .. }) => {
-            LostMemberAnswer::NotCounted("its agent is too old, or refuses the question".to_owned())
+            LostMemberAnswer::NotCounted("its agent refuses the question".to_owned())
         }
         Err(error) if error.is_distrust() => LostMemberAnswer::WrongSecret,
         Err(_) => LostMemberAnswer::Silent,

@@ -46,12 +46,7 @@ impl Members {
 
     async fn ask_leader(&self, question: SessionQuestion) -> Option<Reply> {
         let leader = self.leader.borrow().clone()?;
-        match self.context.ask(&leader, Request::Session { question }, SEARCH_TIMEOUT).await {
-            Err(error) if error.is_unsupported() => {
-                Some(Reply::refused("the leader's agent is older", "upgrade it"))
-            }
-            reply => reply.ok(),
-        }
+        self.context.ask(&leader, Request::Session { question }, SEARCH_TIMEOUT).await.ok()
     }
 
     /// Asks all members and returns the first answer.

@@ -102,13 +102,11 @@ pub(crate) async fn log(options: LogArguments, access: &Access, output: Output) 
         since_unix_ms: options.start_datetime.unwrap_or(0),
         until_unix_ms: options.stop_datetime,
         kinds: options.kind,
-        words: words.clone(),
+        words,
         limit: EventQuery::LIMIT_MAX,
         ..EventQuery::default()
     };
-    let mut events = gather::events(&session, &nodes, &query).await?;
-    // Agents of an older version do not filter by text.
-    events.retain(|event| event.text.to_lowercase().contains(&words));
+    let events = gather::events(&session, &nodes, &query).await?;
     let mut lines = Lines::new(output, &nodes, names);
     if options.logdir.is_some()
         && let Err(error) = merged(&events, width(nodes.iter().map(String::as_str)))

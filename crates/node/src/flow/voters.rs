@@ -4,7 +4,7 @@ use crate::Context;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use xenon_election::{NodeId, Report};
-use xenon_plan::flow::{Backlog, Pace, Replica};
+use xenon_plan::flow::{Backlog, Replica};
 
 /// A voter that takes longer to receive the primary's transactions would lose an election, however little it has to
 /// apply.
@@ -26,8 +26,8 @@ pub(super) struct Voters(BTreeMap<NodeId, Voter>);
 impl Voters {
     pub(super) fn on_report(&mut self, cx: &Context, id: &NodeId, report: &Report, backlog: Option<Backlog>) {
         let before = self.0.remove(id);
-        let (Some(config), Some(position), Some(server)) =
-            (cx.core.config(), &report.position, cx.server.observed())
+        let (Some(config), Some(position), Some(server), Some(backlog)) =
+            (cx.core.config(), &report.position, cx.server.observed(), backlog)
         else {
             return;
         };
@@ -42,8 +42,6 @@ impl Voters {
         } else {
             receives_late |= was_late;
         }
-        // An older agent reports no rates, so the leader cannot throttle for it.
-        let backlog = backlog.unwrap_or(Backlog { apply_ms: report.behind_ms, pace: Pace::Stalled });
         let may_lead = report.unfit.is_none() && config.priority(id) > 0;
         self.0.insert(id.clone(), Voter { heard: cx.now, backlog, may_lead, awaited, receives_late });
     }

@@ -74,7 +74,7 @@ impl Node {
     }
 
     /// Describes this node to an agent that wants to copy its data.
-    pub(super) fn on_donor_facts(&mut self, streams: bool, tables_accepted: u64, caller: Caller) {
+    pub(super) fn on_donor_facts(&mut self, tables_accepted: u64, caller: Caller) {
         let Some(server) = self.server.observed() else {
             return self
                 .out
@@ -111,7 +111,7 @@ impl Node {
             version: server.version.clone(),
             ..DonorFacts::default()
         };
-        let request = Box::new(DonorRequest { facts, data_dir: PathBuf::from(&server.data_dir), streams });
+        let request = Box::new(DonorRequest { facts, data_dir: PathBuf::from(&server.data_dir) });
         self.out.act(Action::DescribeDonor { request, caller });
     }
 }

@@ -187,8 +187,8 @@ impl Node {
             Request::CancelBackup => self.rebuild.cancel_backup(cx, out),
             Request::CancelJob { kind } => self.rebuild.cancel_job(cx, out, kind),
             Request::Restore(options) => return self.rebuild.on_restore_call(cx, out, options, &by, reply),
-            Request::DonorFacts { streams, tables_accepted } => {
-                return self.on_donor_facts(streams, tables_accepted, reply);
+            Request::DonorFacts { tables_accepted, .. } => {
+                return self.on_donor_facts(tables_accepted, reply);
             }
             Request::MayRebuild { node, over } => self.rebuild.may_rebuild(cx, &node, over),
             Request::Copies { copy, over } => self.rebuild.on_copy_progress(cx, copy, over),

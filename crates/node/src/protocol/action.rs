@@ -303,8 +303,8 @@ pub enum Action {
         caller: Caller,
         /// The longest wait.
         timeout: Duration,
-        /// The statements to let through meanwhile; `None` from an older leader.
-        pass: Option<xenon_api::DrainPass>,
+        /// The statements to let through meanwhile.
+        pass: xenon_api::DrainPass,
     },
     /// Answer the caller with the sessions at this node's client port that cannot move.
     ListPinned {

@@ -193,8 +193,6 @@ pub struct DonorRequest {
     pub facts: DonorFacts,
     /// The data directory.
     pub data_dir: PathBuf,
-    /// The recipient also supports streamed copies.
-    pub streams: bool,
 }
 
 /// The parameters of a backup.

@@ -322,12 +322,11 @@ async fn choose_method(
         found: tool.version.clone().ok_or_else(|| tool.lacks.as_str().into()),
     });
     let no_logical = match &facts.logical {
-        None => Some("its agent is too old for logical copies: upgrade it".to_owned()),
         // Repairing the account is cheaper than a slow copy, and replication needs the account afterwards.
         Some(Ok(())) if cause == BlockCause::DonorLogin && wanted.is_none() => {
             Some("it is used only with --method logical while the account is wrong".to_owned())
         }
-        Some(support) => support.clone().err(),
+        support => support.clone().and_then(Result::err),
     };
     let donor = CopyEndpoint {
         id: donor.to_owned(),

@@ -87,7 +87,7 @@ impl Drain {
         out: &mut Out,
         id: DrainId,
         timeout_ms: u64,
-        pass: Option<DrainPass>,
+        pass: DrainPass,
         caller: Caller,
     ) {
         if self.released != Some(id) && id.term >= cx.core.record().term {

@@ -6,7 +6,6 @@ pub(crate) mod order;
 pub mod package;
 mod plan;
 mod upgrade;
-pub(crate) mod versions;
 
 pub use executor::wait_for_interrupted_step;
 pub use plan::{DryRun, Ended, Plan, Work};

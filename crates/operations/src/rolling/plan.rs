@@ -4,7 +4,6 @@ use super::blocker::{self, Settling, Unfit};
 use super::executor::Executor;
 use super::order::{self, Step};
 use super::upgrade;
-use super::versions;
 use crate::claim::{Claimant, Scope};
 use crate::overlap::{self, Conflicts};
 use crate::{Agents, Failure, Outcome, REQUEST_TIMEOUT, ask, diagnose, leader, plan_switchover};
@@ -92,7 +91,7 @@ impl Plan {
     /// Reads the cluster's status and has every server validate the values. Changes nothing.
     ///
     /// # Errors
-    /// There is no leader, a node has no server, an agent is too old, no replica could take over, a server rejects a
+    /// There is no leader, a node has no server, no replica could take over, a server rejects a
     /// value, or an upgrade would fail.
     pub async fn of(agents: &impl Agents, work: Work) -> Outcome<Plan> {
         let operation = work.operation();
@@ -127,13 +126,10 @@ impl Plan {
             }
             Work::Restart(only) => {
                 let steps = order::restarts(&leader, &only)?;
-                let nodes = restarted(&steps);
-                versions::check(&answers, &nodes)?;
-                (nodes, Vec::new(), steps)
+                (restarted(&steps), Vec::new(), steps)
             }
             Work::Set(settings) => {
                 let nodes = with_data;
-                versions::check(&answers, &nodes)?;
                 let settings = check(agents, &nodes, settings, leader.id.as_str()).await?;
                 let restarts = settings.iter().any(|one| one.assignment.at_start);
                 let steps = if restarts { order::restarts(&leader, &[])? } else { Vec::new() };

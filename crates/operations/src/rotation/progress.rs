@@ -11,8 +11,6 @@ use xenon_api::{Request, Response, RotationStage, ServerPasswords};
 pub struct Progress {
     /// The members that have yet to get the new credentials.
     pub waiting_for: Vec<String>,
-    /// The members whose agents are too old to check their servers' accounts.
-    pub unchecked: Vec<String>,
     /// The accounts of the cluster's users that keep a password of their own, each with its member.
     pub left_alone: Vec<(String, String)>,
 }
@@ -75,11 +73,8 @@ pub async fn follow<A: Agents>(
 fn completed(members: &[String], answers: Vec<Outcome<Report>>) -> Progress {
     let mut progress = Progress::default();
     for (member, answer) in members.iter().zip(answers) {
-        match answer.ok().and_then(|report| report.server) {
-            Some(ServerPasswords::Current { except }) => {
-                progress.left_alone.extend(except.into_iter().map(|account| (member.clone(), account)));
-            }
-            _ => progress.unchecked.push(member.clone()),
+        if let Ok(Report { server: Some(ServerPasswords::Current { except }), .. }) = answer {
+            progress.left_alone.extend(except.into_iter().map(|account| (member.clone(), account)));
         }
     }
     progress
@@ -114,7 +109,11 @@ async fn ask_for_report(agents: &impl Agents, member: &str, digests: &Digests) -
         let pending = Some(format!("its server's passwords could not be checked: {why}"));
         return Ok(Report { stage: RotationStage::Switched, pending, server });
     }
-    Ok(Report { stage: stages.into_iter().min().unwrap_or(RotationStage::Complete), pending, server })
+    let stage = stages.into_iter().min().unwrap_or(RotationStage::Complete);
+    if stage == RotationStage::Complete && server.is_none() {
+        return Err(Failure::unexpected_response(member));
+    }
+    Ok(Report { stage, pending, server })
 }
 
 /// Returns a node's stage for each digest, and changes nothing.

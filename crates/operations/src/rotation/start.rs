@@ -133,10 +133,8 @@ async fn require_in_use(agents: &impl Agents, leader: &str, shared: &Digests) ->
     ))
 }
 
-/// Older agents report only the lost members of sites.
 fn lost_members(status: &NodeStatus) -> BTreeSet<String> {
-    let of_sites = status.sites.iter().flat_map(|sites| sites.lost.values().flatten());
-    status.lost_members.iter().chain(of_sites).map(ToString::to_string).collect()
+    status.lost_members.iter().map(ToString::to_string).collect()
 }
 
 async fn contact<A: Agents>(ours: &A, new: &A, nodes: &BTreeSet<String>, deadline: Duration) -> Vec<Contact> {

@@ -42,6 +42,7 @@ fn two_sites() -> Vec<Host> {
     for host in &mut hosts[2..] {
         host.status.sites =
             serde_json::from_value(json!({"active": "west", "lost": {"east": ["a", "b"]}})).unwrap();
+        host.status.lost_members = vec!["a".into(), "b".into()];
     }
     hosts
 }
@@ -172,7 +173,7 @@ async fn completion_rests_on_the_servers_accounts() {
     let root = "'root'@'%'".to_owned();
     for (server, expected) in [
         (Some(ServerPasswords::Current { except: Vec::new() }), Some(Progress::default())),
-        (None, Some(Progress { unchecked: names("d"), ..Progress::default() })),
+        (None, None),
         (
             Some(ServerPasswords::Current { except: vec![root.clone()] }),
             Some(Progress { left_alone: vec![("d".to_owned(), root)], ..Progress::default() }),

@@ -158,7 +158,7 @@ async fn count(agents: &impl Agents, leader: &NodeStatus, node: &NodeId) -> Resu
         Ok(Reply::Ok(Response::LostCommits(commits))) => Ok(*commits),
         Ok(Reply::Refused(refusal)) => Err(refusal.what),
         Err(failure) if failure.is_unreachable() => Err("no answer".to_owned()),
-        Ok(Reply::Ok(_)) | Err(_) => Err("its agent is too old, or refuses the question".to_owned()),
+        Ok(Reply::Ok(_)) | Err(_) => Err("its agent refuses the question".to_owned()),
     }
 }
 

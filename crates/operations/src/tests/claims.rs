@@ -26,7 +26,6 @@ enum Link {
     Up,
     Silent,
     Refusing,
-    Old,
 }
 
 /// One command's links to the agents.
@@ -56,7 +55,6 @@ impl Agents for Caller<'_> {
                 return Err(Failure::new("late").of_kind(Kind::NoReply(Silence::Timeout(deadline))));
             }
             Link::Refusing => return Ok(Reply::refused("no", "")),
-            Link::Old => return Err(Failure::new("unknown").of_kind(Kind::Unsupported)),
             Link::Up => {}
         }
         let (status, until) = &mut self.0.lock().unwrap()[at];
@@ -105,9 +103,8 @@ async fn two_commands_never_both_hold_the_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn old_agents_and_the_lost_half_of_a_pair_prevent_no_work() {
+async fn the_lost_half_of_a_pair_prevents_no_work() {
     let hosts = hosts();
-    Caller::new(&hosts, [Link::Old, Link::Old, Link::Silent]).claimant().acquire().await.unwrap();
     let mut pair = leader();
     pair.members.truncate(2);
     for (links, holds) in

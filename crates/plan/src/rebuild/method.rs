@@ -217,7 +217,7 @@ mod tests {
             id: id.to_owned(),
             version: version.to_owned(),
             no_clone: None,
-            no_logical: Some("its agent is too old".to_owned()),
+            no_logical: Some("it has a spatial table".to_owned()),
             tools: vec![
                 BackupToolInfo { method: CopyMethod::Xtrabackup, found },
                 BackupToolInfo { method: CopyMethod::Mariabackup, found: maria },
@@ -335,7 +335,7 @@ mod tests {
         let why = choose_copy_method(None, &side("d", "5.7.44", None), &current("r", "", None))
             .expect_err("an old donor")
             .to_string();
-        assert!(why.contains("by logical: d: its agent is too old"), "{why}");
+        assert!(why.contains("by logical: d: it has a spatial table"), "{why}");
     }
 
     #[test]

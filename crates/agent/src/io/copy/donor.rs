@@ -65,7 +65,7 @@ fn log_bytes(data: &Path) -> u64 {
 }
 
 /// Prepares a CLONE donor: checks that all tables can be copied, loads the plugin, and returns the data size.
-pub(crate) async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64> {
+async fn donor(mysql_client: &MysqlClient, data: &Path) -> Result<u64> {
     if mysql_client.server_dialect(QUERY_TIMEOUT).await?.is_mariadb() {
         return Err(JobError::Unsuitable("its server is MariaDB, which has no CLONE".to_owned()));
     }

@@ -16,7 +16,7 @@ pub(crate) use backup::{BackupEnd, BackupProgressReport, check_backup, clean_up_
 pub(crate) use clean::{Dropped, clean};
 pub(crate) use compare::{CompareRequest, compare, serve_checksums, serve_locked_checksum, verify_tables};
 pub(crate) use disk_space::{outside_bytes, record_mount, room};
-pub(crate) use donor::{describe_for_streams, donor};
+pub(crate) use donor::describe_for_streams;
 pub(crate) use restore::{backup_facts, copy_backup};
 pub(crate) use runner::run;
 pub(crate) use stream::{

@@ -261,7 +261,7 @@ fn describe_plan(node: &xenon_election::NodeId, checked: &Admission) -> String {
 
 /// Answers an agent that is considering this node as its donor.
 pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, caller: Caller) {
-    let DonorRequest { facts, data_dir, streams } = order;
+    let DonorRequest { facts, data_dir } = order;
     if let Some(refusal) =
         refuse_while_importing(context.mysql_client.unlogged_session(STATEMENT_TIMEOUT).await)
     {
@@ -271,15 +271,10 @@ pub(super) async fn describe_donor(context: Arc<Context>, order: DonorRequest, c
         let refusal = Reply::refused(error.to_string(), "try again, or name another donor");
         return context.answer(caller, refusal).await;
     }
-    let checked = if streams {
-        let places = context.backup_tool_paths();
+    let places = context.backup_tool_paths();
+    let checked =
         copy::describe_for_streams(&context.mysql_client, &data_dir, &places, &context.tool_failure, facts)
-            .await
-    } else {
-        copy::donor(&context.mysql_client, &data_dir)
-            .await
-            .map(|data_bytes| DonorFacts { data_bytes, ..facts })
-    };
+            .await;
     let answer = match checked {
         Ok(mut facts) => {
             facts.data_bytes += copy::outside_bytes(context.mysqld_options(Some(data_dir))).await;

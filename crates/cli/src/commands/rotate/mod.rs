@@ -27,7 +27,7 @@ use xenon_operations::rotation::{self, Start};
         On a host that was lost or removed during a rotation, give the cluster's current secret. The host then takes the \
         current credentials, and the command prints how to add it again.\n\n\
         With --output json: {\"ok\":true,\"message\":\u{2026},\"waiting_for\":[\u{2026}],\"lost\":[\u{2026}],\"run_on_lost\":\u{2026},\
-        \"unchecked\":[\u{2026}],\"caught_up\":false,\"way_back\":\u{2026}}")]
+        \"unchecked\":[],\"caught_up\":false,\"way_back\":\u{2026}}")]
 pub(crate) struct RotateArguments {
     /// File with the new cluster secret, the same on every host.
     #[arg(long, value_name = "FILE")]

@@ -23,7 +23,8 @@ pub(super) fn print(start: &Start, progress: &Progress, output: Output) -> Outco
         ("waiting_for", json!(progress.waiting_for)),
         ("lost", json!(lost)),
         ("run_on_lost", json!((!lost.is_empty()).then_some(CATCH_UP))),
-        ("unchecked", json!(progress.unchecked)),
+        // Scripts may read this key.
+        ("unchecked", json!([])),
         ("caught_up", json!(matches!(start, Start::CatchUp { .. }))),
         ("way_back", json!(way_back.map(ToString::to_string))),
     ]))
@@ -38,7 +39,7 @@ pub(super) fn about_lost(lost: &[String]) -> String {
 }
 
 fn message(start: &Start, progress: &Progress) -> String {
-    let Progress { waiting_for, unchecked, left_alone } = progress;
+    let Progress { waiting_for, left_alone } = progress;
     let mut lines = vec![match start {
         Start::CatchUp { .. } => "this host uses the cluster's credentials".to_owned(),
         Start::Rotate { .. } if !waiting_for.is_empty() => {
@@ -47,17 +48,11 @@ fn message(start: &Start, progress: &Progress) -> String {
                 waiting_for.join(", ")
             )
         }
-        Start::Rotate { .. } if unchecked.is_empty() && left_alone.is_empty() => {
+        Start::Rotate { .. } if left_alone.is_empty() => {
             "all members use the new credentials, and refuse the old ones".to_owned()
         }
         Start::Rotate { .. } => "all members use the new credentials".to_owned(),
     }];
-    if !unchecked.is_empty() {
-        lines.push(format!(
-            "The agents of {} are too old to check their servers' passwords.",
-            unchecked.join(", ")
-        ));
-    }
     lines.extend(left_alone.iter().map(|(member, account)| {
         format!("On {member}, {account} has a password that Xenon does not know, and keeps it.")
     }));
@@ -87,7 +82,6 @@ mod tests {
         for (progress, is_claimed) in [
             (Progress::default(), true),
             (Progress { waiting_for: vec![db1.clone()], ..Progress::default() }, false),
-            (Progress { unchecked: vec![db1.clone()], ..Progress::default() }, false),
             (Progress { left_alone: vec![(db1, "'root'@'%'".to_owned())], ..Progress::default() }, false),
         ] {
             let text = message(&start, &progress);

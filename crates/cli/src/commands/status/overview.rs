@@ -199,8 +199,6 @@ fn describe_flow(flow: &FlowStatus) -> Option<String> {
         (Some(error), ..) => format!(" Flow control fails: {error}"),
         _ if !flow.enabled => " Flow control is off.".to_owned(),
         (None, _, 0) => String::new(),
-        // An older agent delays every commit.
-        (None, 0, us) => format!(" Flow control delays commits by {:.1} ms.", us as f64 / 1000.0),
         (None, percent, us) => format!(
             " Flow control delays commits by {:.1} ms, for {percent} % of the time.",
             us as f64 / 1000.0
