@@ -9,8 +9,6 @@ use crate::{CopyError, Layout, Scratch, WorkDir, kill_tools_of};
 
 /// Part of the work directory's name.
 const WORK: &str = "xenon-rebuild";
-/// An earlier version used this one name for all data directories with the same parent.
-const SHARED: &str = ".xenon-rebuild";
 
 /// Creates the work directory or opens the existing one. Blocking.
 pub fn open(layout: &Layout) -> Result<WorkDir, CopyError> {
@@ -62,28 +60,16 @@ pub async fn remove(options: &MysqldOptions) -> Result<(), CopyError> {
     remove_leftovers(&layout).await
 }
 
-/// Removes partly deleted old data and an earlier version's work directory.
+/// Removes partly deleted old data.
 async fn remove_leftovers(layout: &Layout) -> Result<(), CopyError> {
     let layout = layout.clone();
-    let shared = blocking(move || {
-        layout.finish_removing()?;
-        Ok(shared(&layout))
-    })
-    .await?;
-    let Some(shared) = shared else { return Ok(()) };
-    kill_processes(&shared).await?;
-    blocking(move || shared.remove()).await
+    blocking(move || layout.finish_removing()).await
 }
 
 /// Kills the backup tools and scratch servers of the directory.
 pub async fn kill_processes(work: &WorkDir) -> Result<(), CopyError> {
     kill_tools_of(work.path()).await?;
     Scratch::kill_stale(work.path()).await.map(drop)
-}
-
-/// Finds an earlier version's work directory, unless it could belong to another node. Blocking.
-fn shared(layout: &Layout) -> Option<WorkDir> {
-    WorkDir::find(layout.work_parent(), SHARED).filter(|_| !layout.inside && layout.is_only_instance())
 }
 
 /// Returns the directory whose owner and mode the copy inherits: the data directory (with `true`), or its parent if the

@@ -8,7 +8,7 @@
 use super::saver::Saver;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,8 +22,6 @@ const SLOT_BYTES: usize = 512 * 1024;
 const HEADER_BYTES: usize = 8 + 4 + 4 + 8 + 4;
 const MAGIC: &[u8; 8] = b"XENONREC";
 const FORMAT: u32 = 2;
-/// The two-slot format of agents before 0.1. Such a file is migrated when it is opened.
-const TWO_SLOT_FORMAT: u32 = 1;
 /// Slots in the file.
 const SLOTS: u64 = 4;
 
@@ -110,16 +108,14 @@ impl Store {
             return Err(StoreError::Locked { path });
         }
         let length = file.metadata().map_err(io_error("read"))?.len();
-        let (record, seq) = if length < 2 * SLOT_BYTES as u64 {
+        let (record, seq) = if length < SLOTS * SLOT_BYTES as u64 {
             // A complete file is never this short, so the first start was interrupted before any save.
-            if length > 0 && has_record(&file, &path)? {
+            if !is_blank(&file).map_err(io_error("read"))? {
                 return Err(StoreError::Damaged { path, detail: "it is truncated".to_owned() });
             }
-            prepare(&file, 0).map_err(io_error("write"))?;
+            prepare(&file).map_err(io_error("write"))?;
             File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error("sync the directory of"))?;
             (None, 0)
-        } else if length < SLOTS * SLOT_BYTES as u64 {
-            migrate(&file, &path)?
         } else {
             read_newest(&file, &path)?
         };
@@ -180,38 +176,16 @@ impl Pair {
     }
 }
 
-/// Writes zeros from slot `from` onward, so that no later write has to allocate a block.
-fn prepare(file: &File, from: u64) -> io::Result<()> {
-    let zeros = vec![0; SLOT_BYTES];
-    file.set_len(from * SLOT_BYTES as u64)?;
-    for slot in from..SLOTS {
-        file.write_all_at(&zeros, slot * SLOT_BYTES as u64)?;
-    }
+/// Fills the slots with zeros, so that no later write has to allocate a block.
+fn prepare(file: &File) -> io::Result<()> {
+    file.write_all_at(&vec![0; SLOTS as usize * SLOT_BYTES], 0)?;
     file.sync_all()
-}
-
-/// Migrates a two-slot file. Both pairs are rewritten, so that a downgraded agent cannot accept a stale record.
-fn migrate(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreError> {
-    let write_error = |source| StoreError::Io { doing: "write", path: path.to_owned(), source };
-    let slots = [read_slot(file, path, 0)?, read_slot(file, path, 1)?];
-    if slots.iter().any(|slot| matches!(slot, Slot::Intact { format: FORMAT, .. })) {
-        return Err(StoreError::Damaged { path: path.to_owned(), detail: "it is truncated".to_owned() });
-    }
-    let old = newest_legacy_record(slots, path)?;
-    prepare(file, 2).map_err(write_error)?;
-    let Some((seq, record)) = old else { return Ok((None, 0)) };
-    // Write the new pair first, while the old one is intact.
-    let first = if Pair::of(seq + 1) == Pair(1) { seq + 1 } else { seq + 2 };
-    for seq in [first, first + 1] {
-        Pair::of(seq).write(file, &encode(&record, seq)?).map_err(write_error)?;
-    }
-    Ok((Some(*record), first + 1))
 }
 
 enum Slot {
     Empty,
     Torn(Torn),
-    Intact { format: u32, seq: u64, record: Box<Record> },
+    Intact { seq: u64, record: Box<Record> },
 }
 
 /// The kind of damage in a slot.
@@ -238,13 +212,10 @@ impl Slot {
     }
 }
 
-fn has_record(file: &File, path: &Path) -> Result<bool, StoreError> {
-    let mut magic = [0; 8];
-    match file.read_exact_at(&mut magic, 0) {
-        Ok(()) => Ok(&magic == MAGIC),
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
-        Err(source) => Err(StoreError::Io { doing: "read", path: path.to_owned(), source }),
-    }
+fn is_blank(mut file: &File) -> io::Result<bool> {
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    Ok(bytes.iter().all(|byte| *byte == 0))
 }
 
 fn read_newest(file: &File, path: &Path) -> Result<(Option<Record>, u64), StoreError> {
@@ -298,10 +269,10 @@ enum PairState {
 impl PairState {
     fn of(one: Slot, two: Slot) -> PairState {
         match (one, two) {
-            (Slot::Intact { seq: a, record, .. }, Slot::Intact { seq: b, .. }) if a >= b => {
+            (Slot::Intact { seq: a, record }, Slot::Intact { seq: b, .. }) if a >= b => {
                 PairState::Save { seq: a, record }
             }
-            (_, Slot::Intact { seq, record, .. }) | (Slot::Intact { seq, record, .. }, _) => {
+            (_, Slot::Intact { seq, record }) | (Slot::Intact { seq, record }, _) => {
                 PairState::Save { seq, record }
             }
             (Slot::Empty, Slot::Empty) => PairState::Nothing,
@@ -309,25 +280,6 @@ impl PairState {
                 PairState::Interrupted
             }
             _ => PairState::Corrupt,
-        }
-    }
-}
-
-/// Picks the record of a two-slot file. If a save stopped between the slots, the newer one wins.
-fn newest_legacy_record(slots: [Slot; 2], path: &Path) -> Result<Option<(u64, Box<Record>)>, StoreError> {
-    match slots {
-        [Slot::Intact { seq: a, record: first, .. }, Slot::Intact { seq: b, record: second, .. }] => {
-            Ok(Some(if a >= b { (a, first) } else { (b, second) }))
-        }
-        // One slot torn: a save was interrupted, and the other slot is what counts.
-        [Slot::Intact { seq, record, .. }, _] | [_, Slot::Intact { seq, record, .. }] => {
-            Ok(Some((seq, record)))
-        }
-        // The very first save was interrupted in its first slot: nothing was ever saved.
-        [Slot::Empty | Slot::Torn(_), Slot::Empty] => Ok(None),
-        [first, second] => {
-            let detail = format!("first slot: {}; second slot: {}", first.word(), second.word());
-            Err(StoreError::Damaged { path: path.to_owned(), detail })
         }
     }
 }
@@ -357,12 +309,12 @@ fn read_slot(file: &File, path: &Path, slot: u64) -> Result<Slot, StoreError> {
     if number(24) != checksum(&header[..24], body) {
         return Ok(Slot::Torn(Torn::Mixed));
     }
-    if ![FORMAT, TWO_SLOT_FORMAT].contains(&number(8)) {
+    if number(8) != FORMAT {
         return Err(StoreError::Newer { path: path.to_owned(), found: number(8) });
     }
     let seq = u64::from(number(16)) | u64::from(number(20)) << 32;
     match serde_json::from_slice::<Content>(body) {
-        Ok(content) => Ok(Slot::Intact { format: number(8), seq, record: Box::new(content.record) }),
+        Ok(content) => Ok(Slot::Intact { seq, record: Box::new(content.record) }),
         Err(_) => Ok(Slot::Torn(Torn::Corrupt("invalid content"))),
     }
 }

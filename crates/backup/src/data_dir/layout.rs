@@ -160,18 +160,6 @@ impl Layout {
         paths.sort_by(|one, other| other.cmp(one));
         paths
     }
-
-    /// Returns whether no other server appears to have its data in the same parent directory. Blocking.
-    pub fn is_only_instance(&self) -> bool {
-        let own = self.entry_name("xenon-");
-        let is_other = |entry: std::fs::DirEntry| {
-            let is_own = entry.path() == self.data || entry.file_name().to_string_lossy().starts_with(&own);
-            let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
-            !is_own && is_dir && entry.path().join("ibdata1").try_exists().unwrap_or(true)
-        };
-        self.inside
-            || std::fs::read_dir(self.work_parent()).is_ok_and(|entries| !entries.flatten().any(is_other))
-    }
 }
 
 /// Resolves symlinks. The last component may be missing, as when the data directory is lost.

@@ -96,21 +96,4 @@ mod tests {
         rebuild_dir::remove(&one).await.expect("removed");
         assert_eq!(work_dirs(beside), 1, "the other's copy is left alone");
     }
-
-    #[tokio::test]
-    async fn removes_legacy_work_directory_only_if_unshared() {
-        let dir = tempfile::tempdir().expect("directory");
-        let beside = dir.path();
-        let one = node(beside, "mysql1");
-        node(beside, "mysql2");
-        let shared = beside.join(".xenon-rebuild");
-        std::fs::create_dir_all(shared.join("data")).expect("create");
-        std::fs::write(shared.join("made-by-xenon"), "").expect("write");
-        rebuild_dir::open_empty(&one).await.expect("opened");
-        rebuild_dir::remove(&one).await.expect("removed");
-        assert!(shared.join("data").exists(), "it may be the other's");
-        std::fs::remove_dir_all(beside.join("mysql2")).expect("remove");
-        rebuild_dir::open_empty(&one).await.expect("opened");
-        assert!(!shared.exists());
-    }
 }

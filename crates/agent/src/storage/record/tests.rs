@@ -1,4 +1,4 @@
-//! Tests that the election record survives interrupted saves, damaged slots and format migration.
+//! Tests that the election record survives interrupted saves and damaged slots.
 //!
 //! The file has two pairs of slots. Saves alternate between the pairs, and write the record to both slots of one.
 
@@ -135,40 +135,24 @@ async fn s2_damage_that_no_crash_leaves_stops_the_agent() {
     }
 }
 
-/// Covers the format of agents before 0.1.
 #[tokio::test]
-async fn migrates_two_slot_file() {
-    for (saved, torn) in [(1, None), (2, None), (7, Some(0)), (8, Some(1))] {
+async fn s2_a_file_cut_short_stops_the_agent() {
+    for length in [1000, 2 * SLOT_BYTES as u64, 3 * SLOT_BYTES as u64] {
         let dir = tempfile::tempdir().unwrap();
-        let mut bytes = encode(&record(saved), saved).unwrap();
-        bytes[8..12].copy_from_slice(&TWO_SLOT_FORMAT.to_le_bytes());
-        let sum = checksum(&bytes[..24], &bytes[HEADER_BYTES..]);
-        bytes[24..28].copy_from_slice(&sum.to_le_bytes());
-        let file = File::create(dir.path().join(FILE)).unwrap();
-        file.set_len(2 * SLOT_BYTES as u64).unwrap();
-        for number in 0..2 {
-            file.write_all_at(&bytes, number * SLOT_BYTES as u64).unwrap();
-        }
-        if let Some(number) = torn {
-            damage(dir.path(), number, 30);
-        }
-        assert_eq!(reopen(dir.path()).unwrap(), Some(record(saved)));
-        // An old agent must find no stale record, only a format that it rejects.
-        for number in 0..4 {
-            let file = File::open(dir.path().join(FILE)).unwrap();
-            let found = read_slot(&file, Path::new("record"), number).unwrap();
-            assert!(matches!(&found, Slot::Intact { record: found, .. } if **found == record(saved)));
-        }
-        assert_eq!(save_and_reopen(dir.path(), &[9]).await, Some(record(9)));
+        save_and_reopen(dir.path(), &[1]).await;
+        OpenOptions::new().write(true).open(dir.path().join(FILE)).unwrap().set_len(length).unwrap();
+        assert!(matches!(reopen(dir.path()), Err(StoreError::Damaged { .. })), "{length}");
     }
 }
 
 #[tokio::test]
-async fn s2_a_file_cut_short_stops_the_agent() {
-    let dir = tempfile::tempdir().unwrap();
-    save_and_reopen(dir.path(), &[1]).await;
-    OpenOptions::new().write(true).open(dir.path().join(FILE)).unwrap().set_len(1000).unwrap();
-    assert!(matches!(reopen(dir.path()), Err(StoreError::Damaged { .. })));
+async fn a_first_start_that_was_interrupted_is_repeated() {
+    for length in [1000, 3 * SLOT_BYTES] {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(FILE), vec![0; length]).unwrap();
+        assert_eq!(reopen(dir.path()).unwrap(), None);
+        assert_eq!(std::fs::metadata(dir.path().join(FILE)).unwrap().len(), SLOTS * SLOT_BYTES as u64);
+    }
 }
 
 #[tokio::test]
