@@ -20,7 +20,7 @@ use crate::storage::events::{Events, unix_ms};
 use crate::storage::notes::{self, Notes};
 use crate::storage::record::Store;
 use crate::supervisor::Supervisor;
-use crate::{clients, credentials, http, legacy, webhook};
+use crate::{clients, credentials, go_tool, http, webhook};
 use anyhow::{anyhow, ensure};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -350,7 +350,7 @@ async fn first_record(
     store: &mut Store,
     events: &Events,
 ) -> anyhow::Result<Record> {
-    let Some(record) = legacy::record(&config.raft.meta_datadir, id)? else { return Ok(Record::default()) };
+    let Some(record) = go_tool::record(&config.raft.meta_datadir, id)? else { return Ok(Record::default()) };
     store.save(&record, SAVE_TIMEOUT).await?;
     let count = record.config.as_ref().map_or(0, |config| config.members.len());
     events.push(EventKind::Config, format!("{count} members taken over from the Go tool's peers.json"));

@@ -1,7 +1,7 @@
 //! Lists the effective settings with their origins, and generates the JSON schema.
 
 use crate::config::Config;
-use crate::legacy::LEGACY_KEYS;
+use crate::go_tool::GO_TOOL_KEYS;
 use crate::parse::Loaded;
 use serde_json::{Value, json};
 use std::fmt;
@@ -84,10 +84,10 @@ pub fn schema() -> Value {
             property.insert("default".to_owned(), value);
         }
     }
-    for legacy in LEGACY_KEYS {
-        if let Some(keys) = keys_of(&mut schema, legacy.section) {
+    for known in GO_TOOL_KEYS {
+        if let Some(keys) = keys_of(&mut schema, known.section) {
             let description = "Accepted from files of the Go tool; not used.";
-            keys.insert(legacy.key.to_owned(), json!({"description": description, "deprecated": true}));
+            keys.insert(known.key.to_owned(), json!({"description": description, "deprecated": true}));
         }
     }
     schema

@@ -19,10 +19,10 @@ mod explain;
 mod field;
 mod file;
 mod finding;
+mod go_tool;
+mod go_tool_peers;
 mod keyring;
 mod keywords;
-mod legacy;
-mod legacy_peers;
 mod local_member;
 mod locate;
 mod name;
@@ -56,9 +56,9 @@ pub use file::{
     load_tokens, read_text,
 };
 pub use finding::{Finding, Findings, Place, Severity};
+pub use go_tool_peers::{GoToolPeers, GoToolPeersError, go_tool_peers};
 pub use keyring::{Credential, Key, Keyring};
 pub use keywords::{Continuity, FencePolicy, Hook, LogFormat, LogLevel, WebhookService};
-pub use legacy_peers::{LegacyPeers, LegacyPeersError, legacy_peers};
 pub use local_member::LocalMemberError;
 pub use locate::{DEFAULT_PATH, ENVIRONMENT, LocateError, PACKAGE_HOLD, POINTER, locate};
 pub use name::{Name, NameError};

@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::finding::{Finding, Findings, Place, Severity};
-use crate::legacy::{is_comment_key, is_sentence, is_unknown_to_go_tool, is_unused, legacy_key};
+use crate::go_tool::{go_tool_key, is_comment_key, is_sentence, is_unknown_to_go_tool, is_unused};
 use crate::section::Section;
 use crate::suggest::nearest;
 use crate::tree::{Member, Node, Value, quoted};
@@ -161,16 +161,16 @@ impl Reader<'_> {
         if is_comment_key(&member.key) {
             return;
         }
-        // Check legacy keys before the case-insensitive match: the Go tool wrote "Passwd" beside "ssh-passwd".
+        // Check the Go tool's keys before the case-insensitive match: the Go tool wrote "Passwd" beside "ssh-passwd".
         let exact = S::KEYS.contains(&member.key.as_str());
-        if let (false, Some(legacy)) = (exact, legacy_key(S::NAME, &member.key)) {
-            if !legacy.why.is_empty() {
-                let name = path(S::NAME, legacy.key);
+        if let (false, Some(known)) = (exact, go_tool_key(S::NAME, &member.key)) {
+            if !known.why.is_empty() {
+                let name = path(S::NAME, known.key);
                 self.findings.push(Finding::new(
                     Severity::Note,
                     member.place,
                     name,
-                    legacy.why,
+                    known.why,
                     "it can be removed",
                 ));
             }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use std::ffi::OsStr;
 use std::path::Path;
-use xenon_config::{Endpoint, Findings, ListenAddress, Vip, explain, legacy_peers, parse};
+use xenon_config::{Endpoint, Findings, ListenAddress, Vip, explain, go_tool_peers, parse};
 
 const FILES: [&str; 3] = [
     include_str!("files/by-hand.json"),
@@ -73,7 +73,7 @@ fn check(text: &str) {
             places(&findings);
         }
     }
-    let _ = legacy_peers(text);
+    let _ = go_tool_peers(text);
     let _ = text.parse::<Endpoint>();
     let _ = text.parse::<ListenAddress>();
     let _ = text.parse::<Vip>();

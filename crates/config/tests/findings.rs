@@ -110,7 +110,7 @@ fn unknown_keys_and_sections() {
     }
 }
 
-/// No legacy file has these keys, and ignoring a misspelled one could disable a safety setting.
+/// No file of the Go tool has these keys, and ignoring a misspelled one could disable a safety setting.
 #[test]
 fn typos_of_new_keys_are_errors() {
     check(&[

@@ -5,7 +5,7 @@ mod any_input;
 mod backup_store;
 mod client;
 mod findings;
-mod legacy_peers;
+mod go_tool_peers;
 mod old_files;
 mod reference;
 mod schema;

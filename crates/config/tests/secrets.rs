@@ -252,7 +252,7 @@ fn files_that_cannot_be_read() {
     assert!(load(&at("bom.json")).is_ok());
 }
 
-/// The Go tool tolerated comments in a legacy encoding. A password in one must be rejected, because decoding changes
+/// The Go tool tolerated comments in another encoding. A password in one must be rejected, because decoding changes
 /// it.
 #[test]
 fn reads_other_encodings() {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use xenon_config::{Endpoint, Findings, ListenAddress, Vip, explain, legacy_peers, parse};
+use xenon_config::{Endpoint, Findings, ListenAddress, Vip, explain, go_tool_peers, parse};
 
 /// Whatever the text: findings stand within it, timers keep their order (lease below T, heartbeat far below both).
 pub fn config(data: &[u8]) {
@@ -29,7 +29,7 @@ pub fn config(data: &[u8]) {
             well_formed(&findings);
         }
     }
-    let _ = legacy_peers(&text);
+    let _ = go_tool_peers(&text);
     let _ = text.parse::<Endpoint>();
     let _ = text.parse::<ListenAddress>();
     let _ = text.parse::<Vip>();

@@ -25,7 +25,7 @@ async fn a_fourth_node_is_added_and_one_removed() -> Result<()> {
         other => bail!("{other:?}"),
     }
     let add = format!(r#"{{"address":"{id}"}}"#);
-    call_legacy_api(&story, leader, "POST /v1/cluster/add", &add).await?;
+    call_go_tool_api(&story, leader, "POST /v1/cluster/add", &add).await?;
     story
         .cluster
         .wait_until(HEALS, "the fourth node votes, and all know", async || {
@@ -36,18 +36,18 @@ async fn a_fourth_node_is_added_and_one_removed() -> Result<()> {
     story.cluster.wait_all_following(3, HEALS).await?;
     story.wait_for_writes().await?;
     // Repeating it is harmless.
-    call_legacy_api(&story, leader, "POST /v1/cluster/add", &add).await?;
+    call_go_tool_api(&story, leader, "POST /v1/cluster/add", &add).await?;
 
     // Not to the fourth: the story's client knows the first three alone.
     let (next, gone) = ((leader + 1) % 3, (leader + 2) % 3);
-    call_legacy_api(&story, next, "POST /v1/raft/trytoleader", "").await?;
+    call_go_tool_api(&story, next, "POST /v1/raft/trytoleader", "").await?;
     let leads = async || (story.cluster.leader().await == Some(next)).then_some(());
     story.cluster.wait_until(HEALS, "the node leads that was told to", leads).await?;
     story.wait_for_writes().await?;
 
     let gone_id = story.cluster.node(gone)?.id();
     // Asked of a node that does not lead.
-    call_legacy_api(&story, leader, "POST /v1/cluster/remove", &format!(r#"{{"address":"{gone_id}"}}"#))
+    call_go_tool_api(&story, leader, "POST /v1/cluster/remove", &format!(r#"{{"address":"{gone_id}"}}"#))
         .await?;
     story
         .cluster
@@ -58,8 +58,8 @@ async fn a_fourth_node_is_added_and_one_removed() -> Result<()> {
             stay.into_iter().all(|(_, status)| status.as_ref().is_some_and(|s| !knows(s))).then_some(())
         })
         .await?;
-    call_legacy_api(&story, gone, "PUT /v1/raft/disablechecksemisync", "").await?;
-    call_legacy_api(&story, gone, "PUT /v1/raft/disable", "").await?;
+    call_go_tool_api(&story, gone, "PUT /v1/raft/disablechecksemisync", "").await?;
+    call_go_tool_api(&story, gone, "PUT /v1/raft/disable", "").await?;
     let stopped = async || (story.cluster.status(gone).await.ok()?.state == NodeState::Stopped).then_some(());
     story.cluster.wait_until(HEALS, "the disabled node takes no part", stopped).await?;
     // Its host is switched off.
@@ -76,7 +76,7 @@ fn votes(status: &NodeStatus, id: &NodeId) -> bool {
 }
 
 /// As scripts do: again, while the answer is "not right now".
-async fn call_legacy_api(story: &Story, node: usize, what: &str, body: &str) -> Result<()> {
+async fn call_go_tool_api(story: &Story, node: usize, what: &str, body: &str) -> Result<()> {
     let (method, path) = what.split_once(' ').ok_or_else(|| anyhow!("{what}: no path"))?;
     let (node, admin) = (story.cluster.node(node)?, story.cluster.accounts().admin);
     let until = Instant::now() + HEALS;

@@ -446,7 +446,7 @@ fn operation(route: &Route, make: &mut SchemaGenerator) -> Value {
     for (status, description) in problems(route, &route_doc) {
         let mut problem = json!({"description": description, "content": {PROBLEM: {"schema": problem}}});
         if is_go_api {
-            // The shared middleware runs before the legacy handlers and uses another error format.
+            // The shared middleware runs before the Go tool's handlers and uses another error format.
             problem["content"][PROBLEM]["schema"] = json!({"type": "object"});
         }
         if status == "401" {

@@ -18,16 +18,16 @@ const OPTION: &str = "--passwd";
 /// An account as the Go tool lists it.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct LegacyAccount<'a> {
+struct GoToolAccount<'a> {
     user: &'a str,
     host: &'a str,
     super_priv: &'static str,
 }
 
-impl<'a> From<&'a Account> for LegacyAccount<'a> {
+impl<'a> From<&'a Account> for GoToolAccount<'a> {
     fn from(account: &'a Account) -> Self {
         let super_priv = if account.is_super { "Y" } else { "N" };
-        LegacyAccount { user: &account.user, host: &account.host, super_priv }
+        GoToolAccount { user: &account.user, host: &account.host, super_priv }
     }
 }
 
@@ -38,7 +38,7 @@ pub(crate) async fn list(session: &Session, wanted: Option<Output>) -> Outcome {
         return Err(Failure::unexpected_response(node));
     };
     if wanted.is_none() && !std::io::stdout().is_terminal() {
-        let old: Vec<LegacyAccount> = accounts.iter().map(LegacyAccount::from).collect();
+        let old: Vec<GoToolAccount> = accounts.iter().map(GoToolAccount::from).collect();
         return output::print(&serde_json::to_string(&old)?);
     }
     let output = wanted.unwrap_or(Output::Table);

@@ -274,7 +274,7 @@ fn json_as_the_go_tool_prints_it() {
 }
 
 #[test]
-fn extended_json_keeps_legacy_keys() {
+fn extended_json_keeps_go_tool_keys() {
     let answers = answers();
     for view in [&STATUS, &GTID, &MYSQL, &RAFT, &XENON] {
         assert_eq!(view.columns.len(), view.keys.len(), "{}", view.name);

@@ -87,7 +87,7 @@ fn accounts_go_to_the_leader() {
 /// The warning about passwords on the command line is for terminals: a script that finds something on standard error
 /// may abort.
 #[test]
-fn legacy_forms_work_without_warnings() {
+fn go_tool_forms_work_without_warnings() {
     let stage = Stage::cluster(1);
     for line in [
         "mysql createuser app % hush YES",

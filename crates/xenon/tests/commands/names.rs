@@ -118,7 +118,7 @@ fn text_uses_names_and_json_uses_endpoints() {
 }
 
 #[test]
-fn legacy_tables_ignore_node_names() {
+fn go_tool_tables_ignore_node_names() {
     let stage = shop(2);
     let all = || {
         ["status", "gtid", "mysql", "raft", "xenon"]

@@ -1,41 +1,41 @@
 //! Compatibility with files written for the Go tool: obsolete keys, ignored keys, and keys that serve as comments.
 
 /// A key that is accepted and not used.
-pub(crate) struct LegacyKey {
+pub(crate) struct GoToolKey {
     pub(crate) section: &'static str,
     pub(crate) key: &'static str,
     /// The note to report; empty for none.
     pub(crate) why: &'static str,
 }
 
-const fn legacy(section: &'static str, key: &'static str, why: &'static str) -> LegacyKey {
-    LegacyKey { section, key, why }
+const fn ignored(section: &'static str, key: &'static str, why: &'static str) -> GoToolKey {
+    GoToolKey { section, key, why }
 }
 
 /// Keys in files that the Kubernetes operator or the Go tool generated. The capitalised ones are the Go tool's internal
 /// copies of other settings, which it overwrote after reading.
-pub(crate) const LEGACY_KEYS: &[LegacyKey] = &[
-    legacy(
+pub(crate) const GO_TOOL_KEYS: &[GoToolKey] = &[
+    ignored(
         "raft",
         "semi-sync-degrade",
         "not used: a primary never stops waiting for acknowledgements by itself",
     ),
-    legacy("raft", "RequestTimeout", ""),
-    legacy("mysql", "ReplHost", ""),
-    legacy("mysql", "ReplUser", ""),
-    legacy("mysql", "ReplPasswd", ""),
-    legacy("mysql", "ReplGtidPurged", ""),
-    legacy("backup", "Admin", ""),
-    legacy("backup", "Passwd", ""),
-    legacy("backup", "Host", ""),
-    legacy("backup", "Port", ""),
-    legacy("backup", "Basedir", ""),
-    legacy("backup", "DefaultsFile", ""),
+    ignored("raft", "RequestTimeout", ""),
+    ignored("mysql", "ReplHost", ""),
+    ignored("mysql", "ReplUser", ""),
+    ignored("mysql", "ReplPasswd", ""),
+    ignored("mysql", "ReplGtidPurged", ""),
+    ignored("backup", "Admin", ""),
+    ignored("backup", "Passwd", ""),
+    ignored("backup", "Host", ""),
+    ignored("backup", "Port", ""),
+    ignored("backup", "Basedir", ""),
+    ignored("backup", "DefaultsFile", ""),
 ];
 
-/// Looks up a legacy key, ignoring case as the Go tool did.
-pub(crate) fn legacy_key(section: &str, key: &str) -> Option<&'static LegacyKey> {
-    LEGACY_KEYS.iter().find(|known| known.section == section && known.key.eq_ignore_ascii_case(key))
+/// Looks up a key of the Go tool, ignoring case as the Go tool did.
+pub(crate) fn go_tool_key(section: &str, key: &str) -> Option<&'static GoToolKey> {
+    GO_TOOL_KEYS.iter().find(|known| known.section == section && known.key.eq_ignore_ascii_case(key))
 }
 
 /// Keys that the Go tool read. It ignored every other one.
@@ -95,7 +95,7 @@ const GO_KEYS: &[(&str, &[&str])] = &[
     ("log", &["level"]),
 ];
 
-/// Whether the key is unknown to the Go tool, so that no legacy file uses it. Such keys include secrets and
+/// Whether the key is unknown to the Go tool, so that no file of that tool uses it. Such keys include secrets and
 /// certificates, where a typo must not be ignored.
 pub(crate) fn is_unknown_to_go_tool(section: &str, key: &str) -> bool {
     !GO_KEYS.iter().any(|(name, keys)| *name == section && keys.contains(&key))

@@ -7,7 +7,7 @@ use crate::tree::{Node, Value};
 
 /// The cluster membership that the Go tool stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct LegacyPeers {
+pub struct GoToolPeers {
     /// The term; 0 when absent.
     pub view_id: u64,
     /// The version of the member list; 0 when absent.
@@ -20,7 +20,7 @@ pub struct LegacyPeers {
 
 /// An error in importing a `peers.json`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum LegacyPeersError {
+pub enum GoToolPeersError {
     /// Not a JSON object.
     #[error("not a peers.json: {0}")]
     Syntax(String),
@@ -46,17 +46,17 @@ pub enum LegacyPeersError {
 /// wrote the lists alone; what is absent or null is 0 or empty. Other keys are ignored.
 ///
 /// # Errors
-/// See [`LegacyPeersError`].
-pub fn legacy_peers(text: &str) -> Result<LegacyPeers, LegacyPeersError> {
+/// See [`GoToolPeersError`].
+pub fn go_tool_peers(text: &str) -> Result<GoToolPeers, GoToolPeersError> {
     let places = places(text);
     if text.len() > TEXT_LIMIT_BYTES || places.depth > 8 {
-        return Err(LegacyPeersError::Syntax("too large or too deep".to_owned()));
+        return Err(GoToolPeersError::Syntax("too large or too deep".to_owned()));
     }
-    let root = Node::parse(text, &places).map_err(|error| LegacyPeersError::Syntax(error.to_string()))?;
+    let root = Node::parse(text, &places).map_err(|error| GoToolPeersError::Syntax(error.to_string()))?;
     let Value::Object(members) = root.value else {
-        return Err(LegacyPeersError::Syntax(format!("expected an object, found {}", root.kind())));
+        return Err(GoToolPeersError::Syntax(format!("expected an object, found {}", root.kind())));
     };
-    let mut found = LegacyPeers::default();
+    let mut found = GoToolPeers::default();
     for member in &members {
         match member.key.to_ascii_lowercase().as_str() {
             "viewid" => found.view_id = number("ViewID", &member.node)?,
@@ -69,26 +69,26 @@ pub fn legacy_peers(text: &str) -> Result<LegacyPeers, LegacyPeersError> {
     Ok(found)
 }
 
-fn number(key: &'static str, node: &Node) -> Result<u64, LegacyPeersError> {
+fn number(key: &'static str, node: &Node) -> Result<u64, GoToolPeersError> {
     match node.value {
         Value::Null => Ok(0),
         Value::Whole(number) => Ok(number),
-        _ => Err(LegacyPeersError::Type { key, expected: "a whole number" }),
+        _ => Err(GoToolPeersError::Type { key, expected: "a whole number" }),
     }
 }
 
-fn list(key: &'static str, node: &Node) -> Result<Vec<Endpoint>, LegacyPeersError> {
+fn list(key: &'static str, node: &Node) -> Result<Vec<Endpoint>, GoToolPeersError> {
     let items = match &node.value {
         Value::Null => return Ok(Vec::new()),
         Value::List(items) => items,
-        _ => return Err(LegacyPeersError::Type { key, expected: "a list of addresses" }),
+        _ => return Err(GoToolPeersError::Type { key, expected: "a list of addresses" }),
     };
     let mut endpoints: Vec<Endpoint> = Vec::new();
     for item in items {
         let Value::Text(text) = &item.value else {
-            return Err(LegacyPeersError::Type { key, expected: "a list of addresses" });
+            return Err(GoToolPeersError::Type { key, expected: "a list of addresses" });
         };
-        let endpoint = text.trim().parse().map_err(|error| LegacyPeersError::Address { key, error })?;
+        let endpoint = text.trim().parse().map_err(|error| GoToolPeersError::Address { key, error })?;
         if !endpoints.contains(&endpoint) {
             endpoints.push(endpoint);
         }

@@ -1,9 +1,9 @@
 //! `peers.json` of the Go tool and of the Kubernetes operator.
 
-use xenon_config::legacy_peers;
+use xenon_config::go_tool_peers;
 
 fn read(text: &str) -> String {
-    match legacy_peers(text) {
+    match go_tool_peers(text) {
         Ok(found) => {
             let list = |peers: &[xenon_config::Endpoint]| {
                 peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")

@@ -3,7 +3,7 @@
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::Path;
-use xenon_config::{LegacyPeers, legacy_peers};
+use xenon_config::{GoToolPeers, go_tool_peers};
 use xenon_election::{GroupConfig, Member, NodeId, Record, Standing};
 use xenon_gtid::Uuid;
 
@@ -24,7 +24,7 @@ pub(crate) fn record(meta_dir: &Path, me: &NodeId) -> anyhow::Result<Option<Reco
             anyhow::bail!("cannot read {}: {error}; make it readable, or move it away", path.display())
         }
     };
-    let peers = legacy_peers(&text).map_err(|error| {
+    let peers = go_tool_peers(&text).map_err(|error| {
         anyhow::anyhow!(
             "{} of the Go tool: {error}; repair it, or move it away to start as a new node",
             path.display()
@@ -35,7 +35,7 @@ pub(crate) fn record(meta_dir: &Path, me: &NodeId) -> anyhow::Result<Option<Reco
 
 /// Derives the cluster UUID from the members, so that all nodes build the same config without communicating. Differing
 /// lists yield two clusters, and the smaller UUID wins (C4).
-fn config(peers: &LegacyPeers, me: &NodeId) -> Option<GroupConfig> {
+fn config(peers: &GoToolPeers, me: &NodeId) -> Option<GroupConfig> {
     let mut members = BTreeMap::new();
     for idle in &peers.idle_peers {
         members.insert(NodeId::new(idle.to_string()), Member::new(Standing::Idle));
