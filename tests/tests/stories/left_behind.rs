@@ -57,7 +57,7 @@ async fn comes_back(flavor: Flavor, is_listed: bool) -> Result<()> {
         wait_for_phrases(&cluster, node, &["status"], &["kept aside: xenoncli cluster add"]).await?;
     }
     let force = Request::ForceMajority { lost: Vec::new(), dry_run: true };
-    let forced = cluster.call(ABSENT, force).await?;
+    let forced = cluster.caller().call(&cluster.node(ABSENT)?.endpoint, force, HEALS).await?;
     ensure!(
         matches!(&forced, Reply::Refused(refusal) if refusal.what.contains("are not lost")),
         "{forced:?}"

@@ -121,7 +121,6 @@ mod rewind;
 mod rolling;
 mod rotate;
 mod scheduled_backups;
-mod secret_rotation;
 mod self_forming;
 mod separate_binlogs;
 mod series_upgrade;

@@ -130,7 +130,44 @@ async fn rotates_under_writes(flavor: Flavor) -> Result<()> {
     }
     println!("rollout: longest gap {:?}", story.longest_gap(began));
     expect_logins(cluster, &old, &new).await?;
+    if flavor == Flavor::MySql {
+        changes_the_replication_user(&story).await?;
+    }
     story.end(2, Vec::new()).await.map(drop)
+}
+
+/// The operator creates the account, and restarts the agents with its name and password.
+async fn changes_the_replication_user(story: &Story) -> Result<()> {
+    let cluster = &story.cluster;
+    let leader = cluster.wait_all_following(2, HEALS).await?.value;
+    let create = "CREATE USER 'followers'@'%' IDENTIFIED BY 'a-new-secret-of-theirs'; \
+                  GRANT REPLICATION SLAVE ON *.* TO 'followers'@'%'";
+    cluster.admin(leader).await?.run(create, STATEMENT_TIMEOUT).await?;
+    for node in cluster.nodes() {
+        let mut config = read_config(&node.config())?;
+        config["replication"]["user"] = "followers".into();
+        config["replication"]["passwd"] = "a-new-secret-of-theirs".into();
+        write_config(&node.config(), &config)?;
+    }
+    for node in (0..3).map(|offset| (leader + offset) % 3) {
+        cluster.stop_agent(node, HEALS)?;
+        cluster.start_agent(node)?;
+        cluster.wait_all_following(2, HEALS).await?;
+        story.wait_for_writes().await?;
+    }
+    let leader_of_new_user = async || {
+        let leader = cluster.leader().await?;
+        for node in (0..3).filter(|node| *node != leader) {
+            let query = "SELECT USER FROM performance_schema.replication_connection_configuration";
+            let user: String = cluster.admin(node).await.ok()?.row(query, STATEMENT_TIMEOUT).await.ok()?;
+            (user == "followers").then_some(())?;
+        }
+        Some(leader)
+    };
+    let leader = cluster.wait_until(HEALS, "all replicas use the new user", leader_of_new_user).await?.value;
+    let drop_old = format!("DROP USER '{}'@'%'", cluster.accounts().replication.user);
+    cluster.admin(leader).await?.run(&drop_old, STATEMENT_TIMEOUT).await?;
+    story.wait_for_writes().await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

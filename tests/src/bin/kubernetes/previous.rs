@@ -2,7 +2,7 @@
 
 use crate::command::run;
 use crate::release::{Release, SETTLES, administrator};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use xenon_tests::workload::Workload;
 
@@ -16,7 +16,6 @@ pub(crate) async fn upgrade(values: &Value, seed: u64) -> Result<()> {
     let mut values = values.clone();
     values["image"]["tag"] = json!("previous");
     values["backup"]["to"] = json!("");
-    values.as_object_mut().context("the values are a map")?.remove("application");
     let release = Release::install("old", &chart, &values).await?;
     release.wait_until_healthy().await?;
 
