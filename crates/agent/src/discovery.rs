@@ -21,7 +21,7 @@ use xenon_config::{Config, Endpoint};
 use xenon_election::{NodeId, Record};
 use xenon_node::{Input, MemberLocation};
 
-/// The path for an [`Announcement`]. Older agents answer 404.
+/// The path for an [`Announcement`].
 pub(crate) const PATH_ADDRESSES: &str = "/peer/v1/addresses";
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between the probes of an unreachable member.

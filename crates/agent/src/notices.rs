@@ -16,7 +16,7 @@ use xenon_api::Request;
 use xenon_channel::{Client, ClientOptions, Guest, Identity, Incoming, Outgoing, secret_digest};
 use xenon_election::{Grant, GroupConfig, NodeId, Notice, Notices, Record, Token};
 
-/// The path for a [`Grant`]. Older agents answer 404.
+/// The path for a [`Grant`]. Agents of 0.4.0 answer 404.
 pub(crate) const PATH_GRANT: &str = "/peer/v1/token";
 /// The only path of a connection that is made with a token.
 const PATH_NOTICE: &str = "/peer/v1/notice";

@@ -3,7 +3,7 @@
 const NUMBERS = new Intl.NumberFormat('en-US');
 
 /**
- * Whether an agent gave a number: a field may be null, or missing in the answer of an older agent.
+ * Whether an agent gave a number: a field may be null, or missing in the answer of an agent of 0.4.0.
  * @param {unknown} value
  * @returns {value is number}
  */

@@ -35,7 +35,7 @@ pub struct FormationFacts {
     /// The reason why the server has only a part of a new cluster's first data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<String>,
-    /// The node's part in a cluster that forms itself; empty from an older agent.
+    /// The node's part in a cluster that forms itself.
     #[serde(default)]
     pub founding: FoundingFacts,
 }
@@ -88,7 +88,7 @@ pub struct DataSummary {
     /// The day on which the oldest of their tables was created, like `2024-03-01`; `None` = not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// The databases' tables and views, as `database.table`; `None` when they could not be read, from an older agent,
+    /// The databases' tables and views, as `database.table`; `None` when they could not be read,
     /// and when there are more than [`DataSummary::TABLES_MAX`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables: Option<Vec<String>>,

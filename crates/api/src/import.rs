@@ -116,7 +116,7 @@ pub struct ImportPlan {
     pub witnesses: Vec<NodeId>,
     /// The limit of each node's copy, in MiB a second; 0 means none.
     pub throttle_mib_s: u32,
-    /// The names of the risks that the operator takes. `None` if an older agent has begun the import.
+    /// The names of the risks that the operator takes. `None` in an import that was stored before 0.4.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Vec<String>>,
     /// The estimated size of the source's rows.

@@ -186,7 +186,7 @@ pub struct GivenCopy {
     pub to: NodeId,
     /// The copy method, unless `logical` is true.
     pub method: CopyMethod,
-    /// The copy is a logical one. `method` is then `clone`, because older agents reject a status with an unknown method.
+    /// The copy is a logical one. `method` is then `clone`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logical: bool,
     /// Bytes that have arrived, as the recipient reports.

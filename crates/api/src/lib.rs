@@ -126,7 +126,7 @@ pub const PROTOCOL_VERSION: u32 = 1;
 pub struct StopNotice {
     /// The node's client ports may still have open transactions.
     pub has_clients: bool,
-    /// The node would keep running if its leader held it. Older agents omit it.
+    /// The node would keep running if its leader held it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub can_be_held: bool,
 }
@@ -146,10 +146,10 @@ pub struct Envelope {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "remark")]
     pub metadata: Option<Box<TraceMetadata>>,
-    /// With a heartbeat reply: the sender's backlog. Older agents omit it.
+    /// With a heartbeat reply: the sender's backlog.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<xenon_plan::flow::Backlog>,
-    /// With a heartbeat of an open leader: whether the replicas can take more writes. Older agents omit it.
+    /// With a heartbeat of an open leader: whether the replicas can take more writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headroom: Option<bool>,
     /// With a heartbeat, while flow control throttles: the order for the recipient's client port.
@@ -177,7 +177,7 @@ pub struct Envelope {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_lack_rows: bool,
     /// S5, with a heartbeat: identifies the last time that a leader's unverified tables became the cluster's; 0 if never.
-    /// Older agents omit it.
+    /// Agents of 0.4.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables_accepted: Option<u64>,
 }

@@ -25,7 +25,7 @@ pub struct SurvivorFacts {
     pub is_witness: bool,
     /// The transactions that the server has received; `None` if it does not answer.
     pub position: Option<Position>,
-    /// The `server_uuid` of a node that is known to have been a replica in its last marker's term; `None` from an older agent.
+    /// The `server_uuid` of a node that is known to have been a replica in its last marker's term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica_uuid: Option<Uuid>,
     /// S3: the node may have lost transactions, so its vote counts only if all voters vote.

@@ -276,7 +276,7 @@ mod tests {
             report(2, 4, Promoted, 100.0, 100.1, 100.4),
         ];
         assert_eq!(main_reports(&mut reports), [None; 5]);
-        // Older agents omit this time.
+        // A stored report may lack this time.
         reports[0].last_good_unix_ms = None;
         assert_eq!(main_reports(&mut reports), [None; 5]);
     }

@@ -82,7 +82,7 @@ pub enum Response {
     Tables {
         /// The tables, in no particular order.
         tables: Vec<TableEntry>,
-        /// The agent can compare tables under locks. An older one would read them as if they had snapshots.
+        /// The agent can compare tables under locks. One of 0.4.0 would read them as if they had snapshots.
         #[serde(default)]
         compares_locked: bool,
     },
@@ -97,7 +97,7 @@ pub enum Response {
         stages: Vec<crate::RotationStage>,
         /// The reason why the node's own change is not complete.
         pending: Option<String>,
-        /// The result of `enforce`. Absent from an older agent, and while the node has other values.
+        /// The result of `enforce`. Absent while the node has other values.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         server: Option<crate::ServerPasswords>,
     },

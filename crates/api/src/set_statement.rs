@@ -21,8 +21,7 @@ pub struct Assignment {
     /// `SET PERSIST`: the server keeps it over a restart.
     #[serde(default)]
     pub persist: bool,
-    /// `SET PERSIST_ONLY`: takes effect at the next start. An older agent ignores this field, and its server then
-    /// rejects a read-only variable.
+    /// `SET PERSIST_ONLY`: takes effect at the next start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_start: bool,
 }

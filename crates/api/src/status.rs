@@ -108,7 +108,7 @@ pub struct NodeStatus {
     pub counters: Counters,
     /// Why this node may not lead; `None` when it may.
     pub unfit: Option<String>,
-    /// The code for `unfit`. Agents of version 0.1 do not send it.
+    /// The code for `unfit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub unfit_code: Option<Code>,
@@ -127,7 +127,7 @@ pub struct NodeStatus {
     /// Warnings for the operator.
     #[serde(rename = "troubles")]
     pub warnings: Vec<String>,
-    /// The same warnings with their codes. Agents of version 0.1 send only `troubles`.
+    /// The same warnings with their codes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<Warning>,
     /// The current or pending repair of the node's data. `troubles` omits the warnings that it will resolve.
@@ -155,15 +155,15 @@ pub struct NodeStatus {
     pub last_promotion: Option<TimingStatus>,
     /// Path of the configuration file.
     pub config_path: String,
-    /// The settings that `xenoncli cluster xenon` shows, a line each; empty from agents of an older version.
+    /// The settings that `xenoncli cluster xenon` shows, a line each.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub settings: String,
     /// The configuration keys that all members should agree on. A command, path or URL appears only as `set`, and an
-    /// absent key as an empty text. Older agents send none.
+    /// absent key as an empty text.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cluster_wide_settings: BTreeMap<String, String>,
     /// The variables that operators have persisted on the server. A value that is no number or switch appears as `set`.
-    /// Absent if the server has not been asked yet, and from older agents.
+    /// Absent if the server has not been asked yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persisted_variables: Option<BTreeMap<String, String>>,
     /// Version of the agent.
@@ -524,12 +524,12 @@ pub struct PromotionProgress {
 pub struct TimingStatus {
     /// The term.
     pub term: u64,
-    /// When the server took writes, milliseconds since 1970; 0 from an older agent.
+    /// When the server took writes, milliseconds since 1970.
     #[serde(default)]
     pub unix_ms: u64,
     /// The cause of the promotion.
     pub cause: String,
-    /// The code for `cause`. Agents of version 0.1 do not send it.
+    /// The code for `cause`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause_code: Option<CauseCode>,
     /// An upper bound on the preceding time without a primary, in milliseconds, if known.

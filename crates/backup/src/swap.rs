@@ -45,7 +45,7 @@ pub struct Swap {
     /// A data directory existed before the swap.
     had_data: bool,
     stamp: String,
-    /// The copy's inode, which identifies it during an exchange. Absent in the plans of older agents.
+    /// The copy's inode, which identifies it during an exchange. Absent in plans that earlier releases have stored.
     #[serde(default)]
     copy: Option<u64>,
 }

@@ -178,7 +178,7 @@ async fn nightly_server_scratch_server_receives_clone_and_is_cleaned_up() {
     drop(scratch);
     eventually("gone", || async { !Path::new(&format!("/proc/{pid}")).exists() }).await;
     assert!(!Scratch::kill_stale(work.path()).await.unwrap());
-    // The server that an older agent has left is found, even after its directory was removed.
+    // The server that an earlier agent has left is found, even after its directory was removed.
     let scratch = Scratch::start_empty(&options, MINUTE).await.unwrap();
     // The server creates files during the removal.
     eventually("removed", || async { work.clear("scratch-data").is_ok() }).await;

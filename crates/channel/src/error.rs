@@ -116,7 +116,7 @@ impl ChannelError {
         matches!(self, Self::WrongSecret { .. } | Self::Untrusted { .. })
     }
 
-    /// Returns whether the peer does not know the request, which is the answer of an older agent.
+    /// Returns whether the peer does not know the request, as an agent of the previous release may not.
     pub fn is_unsupported(&self) -> bool {
         matches!(self, Self::Refused { status: 400, .. })
     }

@@ -37,7 +37,7 @@ const fn key(
     ClusterWideKey { key, agreement, alternatives }
 }
 
-/// All such keys. `backup.to` and `backup.keep` have findings of their own, which also cover older agents.
+/// All such keys. `backup.to` and `backup.keep` have findings of their own.
 pub const CLUSTER_WIDE_KEYS: &[ClusterWideKey] = {
     use Agreement::{Presence, PresenceInSite, Value};
     &[

@@ -20,7 +20,7 @@ impl Cluster<'_> {
         findings
     }
 
-    /// Finds a node that lacks `backup.to`, also if its agent is too old to report its settings.
+    /// Finds a node that lacks `backup.to`.
     pub(crate) fn missing_store(&self, status: &NodeStatus) -> Option<Warning> {
         if status.archive.is_some() {
             return None;
@@ -28,7 +28,7 @@ impl Cluster<'_> {
         let mut archiving = self.statuses().filter(|it| it.archive.is_some());
         if status.leads() {
             let text = "archives nothing, although other members have a backup store; set backup.to there, and \
-                        upgrade or restart its agent";
+                        restart its agent";
             return archiving.next().is_some().then(|| Code::ArchiveFailing.warning(text));
         }
         let text = "has no backup store, so archiving stops if it becomes the primary; copy the primary's backup \

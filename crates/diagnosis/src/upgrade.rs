@@ -172,7 +172,7 @@ impl Refused {
 }
 
 impl Cluster<'_> {
-    /// Adds the next step to a node's warning about its installation. An older agent's warning has its own advice.
+    /// Adds the next step to a node's warning about its installation.
     pub(crate) fn with_upgrade_advice(&self, status: &NodeStatus, warning: Warning) -> Warning {
         if !Server::of(status).is_some_and(|server| server.needs_restart()) {
             return warning;

@@ -533,7 +533,7 @@ fn names_the_settings_that_a_replaced_host_lacks() {
 
     type Excuse = fn(&mut NodeStatus);
     let excuses: [(&str, Excuse); 3] = [
-        ("an older agent", |it| it.cluster_wide_settings.clear()),
+        ("a status without settings", |it| it.cluster_wide_settings.clear()),
         ("a witness", |it| it.members[2].witness = true),
         ("an idle node", |it| it.members[2].standing = xenon_election::Standing::Idle),
     ];

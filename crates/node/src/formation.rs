@@ -35,7 +35,7 @@ pub(crate) struct Formation {
 
 impl Formation {
     /// Re-forms a cluster that has never elected a leader, as `cluster add` would, unless an operator must decide. A
-    /// cluster formed with absent nodes or by an older agent may have diverged histories, which block every election.
+    /// cluster formed with absent nodes may have diverged histories, which block every election.
     pub(crate) fn reform_if_leaderless(&mut self, cx: &Context, out: &mut Out) {
         if !cx.core.has_never_had_a_leader() || cx.core.is_paused() {
             *self = Formation::default();

@@ -69,7 +69,7 @@ mod tests {
         assert!(may_reuse_gtids(Some(&ran(false)), Some("b")) && may_reuse_gtids(None, Some("b")));
         assert!(!may_reuse_gtids(Some(&ran(false)), Some("a")), "the host still had them");
         assert!(!may_reuse_gtids(Some(&ran(true)), Some("b")));
-        // An older agent recorded only `synced`.
+        // Earlier releases have stored only `synced`.
         let noted = |synced: bool| RunHistory { synced, boot: Some("a".to_owned()), ..RunHistory::default() };
         assert!(
             may_reuse_gtids(Some(&noted(false)), Some("b"))

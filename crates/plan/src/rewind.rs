@@ -374,7 +374,7 @@ pub fn decide(facts: &Facts) -> Decision {
             "commits did not always wait for acknowledgements, so the tail may be committed: {why}"
         ));
     }
-    // An older agent recorded only `synced`.
+    // Earlier releases have stored only `synced`.
     let unsure = history.commits.is_none() && !history.synced && history.boot != facts.boot;
     let unsure =
         unsure.then(|| "the host was restarted, and mysqld did not sync with every transaction".to_owned());

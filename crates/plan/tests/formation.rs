@@ -65,7 +65,7 @@ fn of_two_servers() {
         ("the same number on each", ("a1:1-5", "", ""), ("b1:1-5", "", ""), "a < b"),
         ("one has data", ("a1:1-900", "", ""), ("b1:1-5", "s", ""), "b < a"),
         ("both have", ("a1:1-900", "s", ""), ("b1:1-5", "t", ""), "ask: a b"),
-        ("an older agent says nothing", ("a1:1-9", "s", ""), ("b1:1-5", "?", ""), "ask: a b"),
+        ("one could not list its databases", ("a1:1-9", "s", ""), ("b1:1-5", "?", ""), "ask: a b"),
         ("and has all of it", ("a1:1-9", "s", ""), ("a1:1-9 b1:1-5", "?", ""), "together"),
         ("who has data is never to lead", ("a1:1-5", "", ""), ("b1:1-5", "s", "i"), "ask: b"),
     ];

@@ -36,7 +36,7 @@ pub(crate) async fn keep_reported(shared: &Shared) {
         let report = ThreadReport { port: shared.id, server, threads, is_complete };
         if peers.report_threads(report).await.is_none() {
             completed = None;
-            // An agent that is down or too old must not get a complete list for every login.
+            // An agent that is down must not get a complete list for every login.
             sleep(RENEWAL_INTERVAL).await;
             if has_threads {
                 shared.sessions.has_opened.notify_one();

@@ -34,7 +34,7 @@ async fn expiring_certificates(context: &Context) -> Vec<Warning> {
     spawn_blocking(check).await.unwrap_or_default()
 }
 
-/// C6: no status would ask a lost member with another secret. One of an earlier release has granted no token (C6.29).
+/// C6: no status would ask a lost member with another secret. One that was lost under 0.4.0 has granted no token (C6.29).
 async fn stranded_members(context: &Context) -> Vec<Warning> {
     let Some(status) = status_of(context, &context.me).await.ok().filter(|it| it.leads()) else {
         return Vec::new();

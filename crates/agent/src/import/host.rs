@@ -152,7 +152,7 @@ impl ImportHost for AgentHost<'_> {
 
     async fn require_accepted_settings(&mut self) -> Result<(), Refusal> {
         let is_recent = self.import.settings_checked_at.is_some_and(|at| at.elapsed() < SETTINGS_VALID_FOR);
-        // An older agent has compared no settings at the start, and its import must be able to end.
+        // An import that was stored before 0.4.0 has compared no settings at its start, and must be able to end.
         let Some(accepted) = &self.plan().accepted else { return Ok(()) };
         if !is_recent {
             Box::pin(require_accepted(self.cx, self.plan(), accepted)).await?;

@@ -108,7 +108,7 @@ async fn ask_for_final_poll(context: &Context, former: &NodeId) -> Option<Primar
     }
 }
 
-/// Returns `None` if the agent does not reply or is too old to know the request.
+/// Returns `None` if the agent does not reply.
 async fn ask(context: &Context, node: &NodeId) -> Option<PrimaryTasks> {
     match context.ask(node, Request::Duties, ANSWER_TIMEOUT).await {
         Ok(Reply::Ok(Response::Duties(tasks))) => Some(*tasks),

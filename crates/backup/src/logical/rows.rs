@@ -38,7 +38,7 @@ impl Encoding {
     }
 }
 
-/// A value to compare. Older agents load and check it too, so a new kind of value is an expression in `name`.
+/// A value to compare. Agents of 0.4.0 load and check it too, so a new kind of value is an expression in `name`.
 #[derive(Debug, Serialize, Deserialize)]
 struct Column {
     name: String,

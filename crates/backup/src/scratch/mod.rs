@@ -236,7 +236,7 @@ impl Scratch {
         kill(&self.mysqld).await
     }
 
-    /// Kills every mysqld below `dir`, such as one that an older agent has left, and waits for their exit. Returns whether
+    /// Kills every mysqld below `dir`, such as one that an earlier agent has left, and waits for their exit. Returns whether
     /// there was one.
     pub async fn kill_stale(dir: &Path) -> Result<bool, CopyError> {
         let below = dir.to_owned();

@@ -13,7 +13,7 @@ use xenon_mysql::link::text;
 
 use crate::{CopyError, StreamError};
 
-/// Earlier releases do not read this file. They remove it with the tool's reports, because of its prefix.
+/// The inventory's name in a copy.
 pub(super) const FILE: &str = "xtrabackup_xenon_inventory";
 /// The first listing of 100,000 tables can take a minute. The recipient waits 90 s for the next bytes.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(80);
@@ -63,7 +63,7 @@ impl Inventory {
         written.map_err(|error| CopyError::io("cannot write", &path, error))
     }
 
-    /// Reads the inventory of a copy. A logical copy has none, nor has the copy of a donor with an earlier release. Blocking.
+    /// Reads the inventory of a copy. A logical copy has none. Blocking.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, CopyError> {
         let path = dir.join(FILE);
         let json = match std::fs::read(&path) {

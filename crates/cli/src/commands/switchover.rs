@@ -112,8 +112,8 @@ async fn now(
     })
 }
 
-/// Adds up the sessions that the ports have closed when the primary of this status was replaced. Agents that do not answer,
-/// or are too old to know the question, are left out.
+/// Adds up the sessions that the ports have closed when the primary of this status was replaced. Agents that do not answer
+/// are left out.
 async fn closed_sessions(session: &Session, before: &NodeStatus) -> Vec<ClosedSessions> {
     let request = Request::Session { question: SessionQuestion::Closed(before.view_id) };
     let asked =

@@ -35,7 +35,7 @@ impl LeaderHistory {
             self.merge(node, *leadership);
         }
         match &envelope.message {
-            // A leader without a fencing command, or of an older version, sends no leaderships.
+            // A leader without a fencing command sends no leaderships.
             Message::Heartbeat { term, info, .. } => {
                 self.merge(
                     &envelope.from,

@@ -11,7 +11,7 @@ const FAILED_STARTS: u64 = 2;
 
 pub(super) struct NodeReport {
     pub(super) status: NodeStatus,
-    /// `None` for an older agent.
+    /// `None` if the agent has refused or has not answered in time.
     pub(super) facts: Option<FormationFacts>,
 }
 
@@ -88,7 +88,7 @@ impl NodeReport {
         })
     }
 
-    /// Returns the node's data summary. For an older agent it is derived from the status.
+    /// Returns the node's data summary. Without facts it is derived from the status, so that a primary in use is not overlooked.
     pub(super) fn data(&self) -> Option<ServerData> {
         if let Some(facts) = &self.facts {
             return facts.server.clone();

@@ -44,9 +44,7 @@ async fn data_of(host: &impl Host, node: &NodeId) -> Option<(DataNames, Option<S
     let not_compared = match (&holds.tables, holds.more_tables) {
         (Some(_), _) => None,
         (None, true) => Some(format!("{node} has more than {} tables", DataSummary::TABLES_MAX)),
-        (None, false) => {
-            Some(format!("{node} did not list its tables: it took too long, or its agent is older"))
-        }
+        (None, false) => Some(format!("{node} did not list its tables in time")),
     };
     let tables = holds.tables.map(|names| names.into_iter().collect());
     Some((DataNames { databases: holds.databases.into_iter().collect(), tables }, not_compared))

@@ -68,7 +68,7 @@ pub(crate) struct PositionFile {
 }
 
 impl PositionFile {
-    /// Loads the saved position. Agents of earlier versions leave none.
+    /// Loads the saved position. A state directory of an earlier release may have none.
     pub(super) fn new(saved: Option<Vec<u8>>) -> Self {
         Self { last: saved.and_then(|text| serde_json::from_slice(&text).ok()), ..Self::default() }
     }

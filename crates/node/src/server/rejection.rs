@@ -8,7 +8,7 @@ use xenon_gtid::Uuid;
 use xenon_plan::observation::ServerState;
 use xenon_plan::reused_gtids_reason;
 
-/// A leader that continues for this many observations will not step down. It may run an older agent.
+/// A leader that continues for this many observations will not step down.
 const LEADER_OBSERVATIONS: u64 = 4;
 
 /// The first such rejection by the current leader.

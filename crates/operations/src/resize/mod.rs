@@ -154,7 +154,7 @@ pub async fn skip_stop_holds(agents: &impl Agents, goal: &Resize) {
         let node = node.to_string();
         async move { agents.call(&node, Request::SkipStopHold, ANSWER_TIMEOUT).await }
     };
-    // A node that is down holds nothing, and neither does an older agent, which refuses the request.
+    // A node that is down holds nothing.
     join_all(goal.members.iter().map(skip)).await;
 }
 

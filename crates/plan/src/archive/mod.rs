@@ -27,7 +27,7 @@ pub struct Committed {
     pub purged: GtidSet,
     /// The position includes every commit that finished before this time, in Unix milliseconds.
     pub unix_ms: u64,
-    /// The version of the leader's server. Empty if an older agent has sent the position.
+    /// The version of the leader's server.
     #[serde(default)]
     pub server_version: String,
 }

@@ -74,7 +74,7 @@ pub enum Disagreement {
     /// Two members have different periods.
     #[error("{0} and {1} have different values of backup.keep; give all members the same one")]
     Differs(String, String),
-    /// A member runs an older agent, or has no store.
+    /// A member has no store.
     #[error("{0} does not report its backup.keep")]
     Unknown(String),
     /// The members that answer are no majority.

@@ -239,7 +239,7 @@ async fn ask_member(context: Arc<Context>, member: NodeId, request: Request) -> 
     match context.ask(&member, request, ASK_TIMEOUT).await {
         Ok(Reply::Ok(_)) => Supply::Running,
         Ok(Reply::Refused(refusal)) if !refusal.is_transient() => Supply::Never,
-        // An older agent does not know the request.
+        // Repeating a request that the agent cannot read is useless.
         Err(ChannelError::Refused { status: 400, .. }) => Supply::Never,
         Ok(Reply::Refused(_)) | Err(_) => Supply::Later,
     }

@@ -1,6 +1,4 @@
 //! `restore` from the backup store: builds an ordinary backup of the point, and has the local agent restore that.
-//!
-//! The agent never sees the target, so an agent of an older release cannot ignore it.
 
 use super::progress::Purpose;
 use super::source::Source;
