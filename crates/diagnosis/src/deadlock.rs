@@ -1,5 +1,6 @@
 //! Elections that cannot succeed although a majority answers, and the command that resolves each (I8).
 
+use crate::cluster::received;
 use crate::no_primary::advice_on;
 use crate::{Cluster, NoPrimary, Remedy};
 use xenon_api::{Code, Command, MemberReplies, NodeStatus, Obstacle, Outage, Survivors};
@@ -14,7 +15,10 @@ impl Cluster<'_> {
         let all_report = self.statuses().all(|status| status.election.is_some() || self.is_foreign(status));
         let replies = if all_report { self.member_replies().ok() } else { None };
         let survivors = replies.as_ref().map(MemberReplies::survivors);
-        let decision = || self.decision(survivors.as_ref()?);
+        let decision = || match &survivors {
+            Some(survivors) => self.decision(survivors),
+            None => self.decision_without_facts(),
+        };
         self.paused_election(survivors.as_ref()).or_else(decision).or_else(|| self.unfit_servers())
     }
 
@@ -120,6 +124,14 @@ impl Cluster<'_> {
             }),
             _ => None,
         }
+    }
+
+    fn decision_without_facts(&self) -> Option<NoPrimary> {
+        let invalid = || self.statuses().filter(|status| status.mysql.alive && !status.errant.is_empty());
+        let has_all = |one: &&NodeStatus| {
+            invalid().all(|other| received(one).contains_set(&received(other).subtract(&other.errant)))
+        };
+        invalid().find(has_all).filter(|_| self.all_are_unfit()).map(lead_with_errant)
     }
 
     fn unfit_servers(&self) -> Option<NoPrimary> {
