@@ -3,7 +3,7 @@
 use crate::access::Access;
 use crate::arguments::{ClusterCommand, FormatArguments};
 use crate::commands::change::{self, Change};
-use crate::commands::{compare, events, majority, resize, switchover};
+use crate::commands::{compare, events, resize};
 use crate::failure::Outcome;
 use crate::output::{self, Output};
 use crate::session::{Answer, REQUEST_TIMEOUT, Session};

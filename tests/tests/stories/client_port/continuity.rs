@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use xenon_api::{RebuildOptions, Request, TransactionCounts};
 use xenon_testkit::{Direction, Fault, FaultTarget, Flavor, LocalCluster, Options, Reach, Signal};
-use xenon_tests::client_port::{code, connect, run, value};
+use xenon_tests::client_port::{connect, run, value};
 use xenon_tests::sites::{nodes_of, with_sites};
 use xenon_tests::{
     COMES_UP, HEALS, REBUILT, Story, configure, create_on_hosts, options_of, wait_for_report,

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::AbortHandle;
-use xenon_api::{CopyMethod, DonorFacts, PROTOCOL_VERSION, Reply, Response, StreamRequest, Wanted};
+use xenon_api::{CopyMethod, PROTOCOL_VERSION, Reply, Response, StreamRequest, Wanted};
 use xenon_channel::StreamWriter;
 use xenon_config::Endpoint;
 use xenon_election::NodeId;
