@@ -1,7 +1,7 @@
 //! Adding and removing members.
 
 use crate::fixture::{CLUSTER, Stage, done, join, lead, refused};
-use xenon_api::{NodeState, Request};
+use xenon_api::{NodeState, Reply, Request};
 use xenon_election::{NodeId, Standing};
 
 #[test]
