@@ -38,6 +38,9 @@ check test test-all test-rest test-hosts test-kubernetes servers guides nightly-
 # $(call setup,TARGET) settles the prerequisites in scripts/prerequisites, and exports their paths for the rest of the recipe.
 setup = exports=$$(scripts/setup --exports $(1)) && eval "$$exports"
 
+# $(call released,first) builds an earlier release for the tests of its stored files, unless the setup found its source missing.
+released = { ! scripts/setup --find $(1)-release || scripts/released $(1); } >/dev/null
+
 # Where `make install` puts the two programs: $(PREFIX)/sbin.
 PREFIX ?= /usr/local
 
@@ -137,7 +140,7 @@ nightly: ## Run the package, host and nightly tests, other server versions and c
 nightly-tests: ## Run the tests named nightly_…, in four shards of at most 55 minutes (SHARDS=2 runs one)
 	@$(call setup,nightly) && \
 	cargo build --profile $(PROFILE) --workspace --bins --tests && \
-	failed=0 && \
+	$(call released,first) && $(call released,second) && $(call released,third) && $(call released,fourth) && failed=0 && \
 	for shard in $(if $(ONLY),1/1,$(SHARDS:%=%/4)); do \
 		TIME_LIMIT=55m scripts/run-tests $(PROFILE) nightly --partition hash:$$shard $(ARGS) || failed=1; \
 	done && exit $$failed
@@ -239,7 +242,7 @@ fuzz: ## Fuzz every parser (SECONDS=60 each)
 setup: ## Install the missing packages and tools that `make test-all` needs
 	@scripts/setup test-all
 
-clean-cache: ## Remove the downloaded servers and tools, and the builds of the previous release
+clean-cache: ## Remove the downloaded servers and tools, and the builds of earlier releases
 	@scripts/mysql clean
 	@scripts/mariadb clean
 	@scripts/browser clean

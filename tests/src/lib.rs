@@ -35,7 +35,7 @@ pub use options::{
     with_slow_elections,
 };
 pub use rebuild::{REBUILT, skip_without_pause_support};
-pub use releases::previous_release;
+pub use releases::{earlier_release, previous_release};
 pub use reports::{last_report, wait_for_report};
 pub use unreplicated::{Crash, End, IDLE_READERS};
 pub use xtrabackup::{StandIn, options_with_xtrabackup, real_xtrabackup, use_xtrabackup};

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use assert_cmd::Command;
-use xenon_testkit::{Executables, Flavor, Options, Signal};
-use xenon_tests::{COMES_UP, HEALS, Story, options, options_of, previous_release, strike};
+use xenon_testkit::{Executables, Flavor, LocalCluster, Options, Signal};
+use xenon_tests::{COMES_UP, HEALS, Story, earlier_release, options, options_of, previous_release, strike};
 
 fn replicas(story: &Story) -> usize {
     story.cluster.nodes().len() - 1
@@ -92,4 +92,31 @@ async fn replace_one_by_one(options: Options) -> Result<()> {
     switch_to(&story, last).await?;
     replace(last).await?;
     story.end(nodes - 1, Vec::new()).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_opens_the_state_of_the_first_release() -> Result<()> {
+    open_state_of("first").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_opens_the_state_of_the_second_release() -> Result<()> {
+    open_state_of("second").await
+}
+
+/// These agents cannot work beside current ones, so all are replaced at once.
+async fn open_state_of(release: &str) -> Result<()> {
+    let new = Executables::find()?;
+    let cluster = LocalCluster::create(Options { bins: earlier_release(release)?, ..options(3)? })?;
+    cluster.start_agents()?;
+    cluster.wait_for_agents(COMES_UP).await?;
+    cluster.form().await?;
+    cluster.wait_all_following(2, COMES_UP).await?;
+    (0..3).try_for_each(|node| cluster.kill_agent(node).map(drop))?;
+    (0..3).try_for_each(|node| cluster.start_agent_of(&new.xenon, node).map(drop))?;
+    cluster.wait_all_following(2, HEALS).await?;
+    let story = Story::of(cluster).await?;
+    fail_over(&story).await?;
+    settle(&story).await?;
+    story.end(2, Vec::new()).await.map(drop)
 }

@@ -258,7 +258,21 @@ async fn copy_is_independent_of_live_tables(shop: &Shop) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restores_and_continues_a_store_of_the_previous_release() -> Result<()> {
-    let old = xenon_tests::previous_release()?;
+    continue_store_of("previous", true).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_restores_and_continues_a_store_of_the_third_release() -> Result<()> {
+    continue_store_of("third", false).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_restores_and_continues_a_store_of_the_fourth_release() -> Result<()> {
+    continue_store_of("fourth", true).await
+}
+
+async fn continue_store_of(release: &str, records_time_zone: bool) -> Result<()> {
+    let old = xenon_tests::earlier_release(release)?;
     let store = Store::directory()?.encrypted()?;
     let cluster = LocalCluster::create(Shop::options(mariadb_options(1)?, &store))?;
     cluster.start_agent_of(&old.xenon, 0)?;
@@ -278,7 +292,7 @@ async fn restores_and_continues_a_store_of_the_previous_release() -> Result<()> 
     ensure!(catalog.history == "1" && catalog.gaps.is_empty() && catalog.backups.len() == 1, "{catalog:?}");
     let dump = shop.xenoncli(0, &["backup", "dump", "--table=app.orders"]).await?;
     let notes = String::from_utf8_lossy(&dump.stderr);
-    ensure!(!notes.contains("assumes this host's time zone"), "{notes}");
+    ensure!(notes.contains("assumes this host's time zone") != records_time_zone, "{notes}");
     ensure!(notes.contains("dumped 10 row(s)"), "{notes}");
 
     // A member that has not been upgraded yet still restores what the others store.
