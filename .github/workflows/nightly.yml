@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade tests build the previous release from the history.
+          # The upgrade tests build earlier releases from the history.
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
         with:

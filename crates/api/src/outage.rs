@@ -223,6 +223,7 @@ mod tests {
             report(3, 2, GivenUp, 99.3, 99.5, 99.6),
         ];
         reports[0].cause = "leader 10.0.0.2:8801 of term 2 is not heard any more".to_owned();
+        reports[0].trigger.as_mut().expect("a trigger").leader = Some(NodeId::new("10.0.0.2:8801"));
         reports[1].cause = format!("{OLD} cannot serve any more: mysqld has died");
         let main_report = reports[0].id.clone();
         assert_eq!(

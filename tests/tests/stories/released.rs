@@ -112,8 +112,8 @@ async fn open_state_of(release: &str) -> Result<()> {
     cluster.wait_for_agents(COMES_UP).await?;
     cluster.form().await?;
     cluster.wait_all_following(2, COMES_UP).await?;
-    (0..3).try_for_each(|node| cluster.kill_agent(node).map(drop))?;
-    (0..3).try_for_each(|node| cluster.start_agent_of(&new.xenon, node).map(drop))?;
+    (0..3).try_for_each(|node| cluster.kill_agent(node))?;
+    (0..3).try_for_each(|node| cluster.start_agent_of(&new.xenon, node))?;
     cluster.wait_all_following(2, HEALS).await?;
     let story = Story::of(cluster).await?;
     fail_over(&story).await?;

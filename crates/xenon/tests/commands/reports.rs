@@ -5,8 +5,8 @@ use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use xenon_api::{
-    Event, EventKind, Explanation, NodeExplanation, Reply, Report, ReportHead, ReportKind, ReportOutcome,
-    ReportPhase, ReportVote, Request, Response,
+    CauseCode, Event, EventKind, Explanation, NodeExplanation, Reply, Report, ReportHead, ReportKind,
+    ReportOutcome, ReportPhase, ReportVote, Request, Response, Trigger,
 };
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
@@ -81,7 +81,7 @@ fn report() -> Report {
             outage_at_most_ms: Some(176.2),
             part_of: None,
             outage_cause: None,
-            trigger: None,
+            trigger: Some(Trigger { code: CauseCode::Mysqld, leader: Some(node(1)) }),
         },
         evidence: vec![
             "10.0.0.1:8801 reported that its server does not serve; it had answered last 92 ms before"
@@ -284,6 +284,7 @@ fn one_outage_is_one_report() {
     let mut second = report();
     second.head.began_unix_ms += 10_900;
     second.head.cause = "leader 10.0.0.3:8801 of term 4 is not heard any more".to_owned();
+    second.head.trigger = Some(Trigger { code: CauseCode::LeaderLost, leader: Some(node(3)) });
     with_reports(&stage, 0, Vec::new());
     with_reports(&stage, 1, vec![second]);
     with_reports(&stage, 2, vec![first]);

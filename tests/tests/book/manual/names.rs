@@ -8,13 +8,14 @@ use xenon_tests::manual::root;
 /// These pages list the older names, or explain them to a user of the Go tool.
 const EXCEPTIONS: [&str; 2] = ["docs/reference/xenoncli.md", "docs/migrate/go-tool.md"];
 
-/// Returns the commands in the reference's table of older commands.
-fn older_commands() -> Result<Vec<String>> {
+/// Returns the commands in the reference's table of the Go tool's commands.
+fn go_tool_commands() -> Result<Vec<String>> {
     let reference = std::fs::read_to_string(root().join(EXCEPTIONS[0]))?;
-    let (_, table) = reference.split_once("## Older commands").context("the section of older commands")?;
+    let (_, table) =
+        reference.split_once("## Commands of the Go tool").context("the section of its commands")?;
     let names = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
     let commands: Vec<String> = names.map(|name| format!("xenoncli {name}")).collect();
-    assert!(commands.len() > 10, "{commands:?}");
+    assert!(commands.len() >= 8, "{commands:?}");
     Ok(commands)
 }
 
@@ -26,7 +27,7 @@ fn nothing_recommends_an_older_command() {
             texts.push((path.display().to_string(), text));
         }
     }
-    let older = older_commands().unwrap();
+    let older = go_tool_commands().unwrap();
     let mut found = Vec::new();
     for (place, text) in texts {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
