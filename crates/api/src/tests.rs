@@ -1,9 +1,11 @@
-//! Tests compatibility with the messages, stored reports and phrases of released versions.
+//! Tests compatibility with the messages of 0.4.0, and with the phrases that scripts match.
 
-use crate::{Event, EventCode};
+use crate::{Envelope, Event, EventCode, Refusal, Request};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::path::Path;
-use xenon_election::Message;
+use xenon_election::{LeaderInfo, Message, Wish};
 
 /// Asserts that `new` has every field of `old`, with the same value.
 fn assert_contains(new: &Value, old: &Value, at: &str) {
@@ -23,7 +25,7 @@ fn assert_contains(new: &Value, old: &Value, at: &str) {
 }
 
 #[test]
-fn election_messages_match_the_first_release() {
+fn election_messages_keep_their_fields() {
     let a = "97a445c7-eb0a-11f1-960d-02fc00000001";
     let cluster = "f7256d79-30a0-4791-84c0-ccdf186fc011";
     let id = json!({"term": 3, "version": 1});
@@ -58,6 +60,32 @@ fn election_messages_match_the_first_release() {
             serde_json::from_value(message.clone()).unwrap_or_else(|error| panic!("{message}: {error}"));
         assert_contains(&serde_json::to_value(&read).expect("JSON"), &message, "message");
     }
+}
+
+fn assert_kept<T: Serialize + DeserializeOwned>(sent: &Value) {
+    let read: T = serde_json::from_value(sent.clone()).unwrap_or_else(|error| panic!("{sent}: {error}"));
+    assert_contains(&serde_json::to_value(&read).expect("JSON"), sent, "");
+}
+
+/// An agent of 0.4.0 takes a peer without one of these fields for an older one.
+#[test]
+fn the_fields_that_identify_a_current_agent_stay_on_the_wire() {
+    let cluster = "f7256d79-30a0-4791-84c0-ccdf186fc011";
+    let message = json!({"type": "lease"});
+    assert_kept::<Envelope>(
+        &json!({"version": 1, "from": "a:1", "cluster": cluster, "message": message, "lease": {}}),
+    );
+    assert_kept::<Wish>(&json!({"priority": 1, "idle": false, "knows_sites": true, "knows_exchanges": true}));
+    assert_kept::<LeaderInfo>(
+        &json!({"source_host": "a", "source_port": 3306, "server_uuid": cluster, "received": "",
+        "look": 7, "open": true, "reserves": "rest"}),
+    );
+    assert_kept::<Request>(&json!({"do": "donor_facts", "streams": true}));
+    assert_kept::<Request>(
+        &json!({"do": "drain_clients", "drain": {"term": 1, "attempt": 1}, "timeout_ms": 25,
+        "pass": {"hosts": [], "may_begin": false}}),
+    );
+    assert_kept::<Refusal>(&json!({"what": "x", "cure": "y", "transient": true}));
 }
 
 #[test]
