@@ -199,7 +199,7 @@ pub enum Message {
         /// An operator has said so, for all sites.
         by_operator: bool,
     },
-    /// L8: carries a [`crate::LeaseNote`] that cannot wait for the next message. Only agents that send such notes get it.
+    /// L8: carries a [`crate::LeaseNote`] that cannot wait for the next message.
     Lease,
 }
 
