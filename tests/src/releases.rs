@@ -6,10 +6,17 @@ use xenon_testkit::Executables;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/released");
 
-/// Returns the programs of the `first`, `second`, `third` or `previous` release. Builds them if the cache lacks them, or waits
-/// for a build that is under way.
+/// Returns the programs of the previous release. Builds them if the cache lacks them, or waits for a build that is under way.
 ///
 /// Ends the test as skipped if the repository lacks that release.
+///
+/// # Errors
+/// The build fails.
+pub fn previous_release() -> Result<Executables> {
+    earlier_release("previous")
+}
+
+/// Does the same for the `first`, `second`, `third` or `fourth` release, of which only the stored files are supported.
 ///
 /// # Errors
 /// The build fails.

@@ -22,7 +22,6 @@ mod history;
 mod import;
 mod job;
 mod kept;
-mod legacy;
 mod maintenance;
 mod majority;
 mod metadata;
@@ -127,7 +126,7 @@ pub const PROTOCOL_VERSION: u32 = 1;
 pub struct StopNotice {
     /// The node's client ports may still have open transactions.
     pub has_clients: bool,
-    /// The node would keep running if its leader held it. Older agents omit it.
+    /// The node would keep running if its leader held it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub can_be_held: bool,
 }
@@ -147,10 +146,10 @@ pub struct Envelope {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "remark")]
     pub metadata: Option<Box<TraceMetadata>>,
-    /// With a heartbeat reply: the sender's backlog. Older agents omit it.
+    /// With a heartbeat reply: the sender's backlog.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<xenon_plan::flow::Backlog>,
-    /// With a heartbeat of an open leader: whether the replicas can take more writes. Older agents omit it.
+    /// With a heartbeat of an open leader: whether the replicas can take more writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headroom: Option<bool>,
     /// With a heartbeat, while flow control throttles: the order for the recipient's client port.
@@ -171,14 +170,14 @@ pub struct Envelope {
     /// The leaderships that the sender knows of. Empty unless it has a fencing command.
     #[serde(default, skip_serializing_if = "Leaderships::is_empty")]
     pub leaderships: Leaderships,
-    /// The sender's part in the read leases. Older agents omit it.
+    /// The sender's part in the read leases. A message without it is from an agent before 0.4.0, and is ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<xenon_election::LeaseNote>,
     /// S5: the sender's server may have lost rows, so no client port may read there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_lack_rows: bool,
     /// S5, with a heartbeat: identifies the last time that a leader's unverified tables became the cluster's; 0 if never.
-    /// Older agents omit it.
+    /// Agents of 0.4.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables_accepted: Option<u64>,
 }

@@ -120,7 +120,8 @@ impl ReportHead {
     /// Returns the original cause of the outage, if this report only blames an intermediate leader that never served.
     fn first_cause(&self, all: &[ReportHead]) -> Option<String> {
         let old = self.old_primary.as_ref().filter(|_| self.kind == ReportKind::Failover)?;
-        let blames_old = |report: &&ReportHead| report.is_caused_by(old);
+        let blames_old =
+            |report: &&ReportHead| report.trigger.as_ref().is_some_and(|it| it.leader.as_ref() == Some(old));
         if blames_old(&self) {
             return None;
         }
@@ -155,7 +156,10 @@ mod tests {
             outage_at_most_ms: None,
             part_of: None,
             outage_cause: None,
-            trigger: None,
+            trigger: Some(crate::Trigger {
+                code: crate::CauseCode::LeaderLost,
+                leader: Some(NodeId::new(OLD)),
+            }),
         }
     }
 
@@ -219,6 +223,7 @@ mod tests {
             report(3, 2, GivenUp, 99.3, 99.5, 99.6),
         ];
         reports[0].cause = "leader 10.0.0.2:8801 of term 2 is not heard any more".to_owned();
+        reports[0].trigger.as_mut().expect("a trigger").leader = Some(NodeId::new("10.0.0.2:8801"));
         reports[1].cause = format!("{OLD} cannot serve any more: mysqld has died");
         let main_report = reports[0].id.clone();
         assert_eq!(
@@ -272,7 +277,7 @@ mod tests {
             report(2, 4, Promoted, 100.0, 100.1, 100.4),
         ];
         assert_eq!(main_reports(&mut reports), [None; 5]);
-        // Older agents omit this time.
+        // A stored report may lack this time.
         reports[0].last_good_unix_ms = None;
         assert_eq!(main_reports(&mut reports), [None; 5]);
     }

@@ -82,7 +82,7 @@ pub enum Response {
     Tables {
         /// The tables, in no particular order.
         tables: Vec<TableEntry>,
-        /// The agent can compare tables under locks. An older one would read them as if they had snapshots.
+        /// The agent can compare tables under locks. One of 0.4.0 would read them as if they had snapshots.
         #[serde(default)]
         compares_locked: bool,
     },
@@ -97,7 +97,7 @@ pub enum Response {
         stages: Vec<crate::RotationStage>,
         /// The reason why the node's own change is not complete.
         pending: Option<String>,
-        /// The result of `enforce`. Absent from an older agent, and while the node has other values.
+        /// The result of `enforce`. Absent while the node has other values.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         server: Option<crate::ServerPasswords>,
     },
@@ -148,7 +148,7 @@ pub enum Response {
         /// The numbers so far.
         counts: crate::TransactionCounts,
     },
-    /// To [`Request::DrainClients`] with `pass`, while the port has not drained.
+    /// To [`Request::DrainClients`], while the port has not drained.
     Draining {
         /// The client hosts whose open work makes no progress.
         stalled: Vec<std::net::IpAddr>,
@@ -203,7 +203,7 @@ pub struct Refusal {
     /// The node to ask instead, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ask: Option<NodeId>,
-    /// The same request may succeed in a moment. Read it with [`Refusal::is_transient`].
+    /// The same request may succeed in a moment.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub transient: bool,
 }
@@ -217,10 +217,14 @@ impl Refusal {
         Refusal { what: what.into(), hint: hint.into(), ask: None, transient: false }
     }
 
-    /// Creates a refusal that callers retry. Released programs recognize it by the start of `hint`: see
-    /// `frozen_phrases.txt`.
+    /// Creates a refusal that callers retry.
     pub fn transient(what: impl Into<String>, hint: impl Into<String>) -> Refusal {
         Refusal { transient: true, ..Refusal::new(what, hint) }
+    }
+
+    /// Returns whether the same request may succeed in a moment.
+    pub fn is_transient(&self) -> bool {
+        self.transient
     }
 }
 

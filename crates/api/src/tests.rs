@@ -1,9 +1,11 @@
-//! Tests compatibility with the messages, stored reports and phrases of released versions.
+//! Tests compatibility with the messages of 0.4.0, and with the phrases that scripts match.
 
-use crate::{CauseCode, Event, EventCode, Refusal, Report, TaskCode};
+use crate::{Envelope, Event, EventCode, Refusal, Request};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::path::Path;
-use xenon_election::Message;
+use xenon_election::{LeaderInfo, Message, Wish};
 
 /// Asserts that `new` has every field of `old`, with the same value.
 fn assert_contains(new: &Value, old: &Value, at: &str) {
@@ -23,7 +25,7 @@ fn assert_contains(new: &Value, old: &Value, at: &str) {
 }
 
 #[test]
-fn election_messages_match_the_first_release() {
+fn election_messages_keep_their_fields() {
     let a = "97a445c7-eb0a-11f1-960d-02fc00000001";
     let cluster = "f7256d79-30a0-4791-84c0-ccdf186fc011";
     let id = json!({"term": 3, "version": 1});
@@ -60,59 +62,42 @@ fn election_messages_match_the_first_release() {
     }
 }
 
+fn assert_kept<T: Serialize + DeserializeOwned>(sent: &Value) {
+    let read: T = serde_json::from_value(sent.clone()).unwrap_or_else(|error| panic!("{sent}: {error}"));
+    assert_contains(&serde_json::to_value(&read).expect("JSON"), sent, "");
+}
+
+/// An agent of 0.4.0 takes a peer without one of these fields for an older one.
 #[test]
-fn classifies_legacy_causes() {
-    for (sentence, code) in [
-        ("no leader is known", "start"),
-        ("leader 10.0.0.2:8801 of term 4 is not heard any more", "leader-lost"),
-        ("nothing heard of leader mysqld-1:8801", "leader-lost"),
-        ("handover: all transactions of the old primary are applied", "handover"),
-        ("10.0.0.2:8801 hands over: cluster switchover, asked by root (http 10.0.0.9)", "handover"),
-        ("10.0.0.2:8801 hands over by itself", "handover"),
-        ("10.0.0.2:8801 cannot serve any more: mysqld has died", "mysqld"),
-        ("10.0.0.2:8801 cannot serve any more: its disk is full", "told"),
-        ("10.0.0.2:8801 found this node ahead of itself", "told"),
-        ("requested by 10.0.0.2:8801", "told"),
-        ("mysqld has died", "mysqld"),
-        ("the data folder is gone", "other"),
-    ] {
-        assert_eq!(CauseCode::from_legacy(sentence).word(), code, "{sentence}");
-    }
+fn the_fields_that_identify_a_current_agent_stay_on_the_wire() {
+    let cluster = "f7256d79-30a0-4791-84c0-ccdf186fc011";
+    let message = json!({"type": "lease"});
+    assert_kept::<Envelope>(
+        &json!({"version": 1, "from": "a:1", "cluster": cluster, "message": message, "lease": {}}),
+    );
+    assert_kept::<Wish>(&json!({"priority": 1, "idle": false, "knows_sites": true, "knows_exchanges": true}));
+    assert_kept::<LeaderInfo>(
+        &json!({"source_host": "a", "source_port": 3306, "server_uuid": cluster, "received": "",
+        "look": 7, "open": true, "reserves": "rest"}),
+    );
+    assert_kept::<Request>(&json!({"do": "donor_facts", "streams": true}));
+    assert_kept::<Request>(
+        &json!({"do": "drain_clients", "drain": {"term": 1, "attempt": 1}, "timeout_ms": 25,
+        "pass": {"hosts": [], "may_begin": false}}),
+    );
+    assert_kept::<Refusal>(&json!({"what": "x", "cure": "y", "transient": true}));
 }
 
 #[test]
-fn codes_override_text_and_may_be_unknown() {
-    let code = |code: Value, text: &str| {
-        let event =
-            json!({"seq": 1, "unix_ms": 1, "node": "a:1", "kind": "handover", "code": code, "text": text});
-        serde_json::from_value::<Event>(event).unwrap().handover_code()
-    };
-    assert_eq!(code(Value::Null, "handover to b:1 given up: x"), Some(EventCode::HandoverAborted));
-    assert_eq!(code(json!("handover-aborted"), "any text"), Some(EventCode::HandoverAborted));
-    assert_eq!(code(json!("added-later"), "given up"), Some(EventCode::Other));
-
-    let is_transient = |refusal| serde_json::from_value::<Refusal>(refusal).unwrap().is_transient();
-    assert!(is_transient(json!({"what": "", "cure": "wait until it has ended"})));
-    assert!(is_transient(json!({"what": "", "cure": "any text", "transient": true})));
-    assert!(!is_transient(json!({"what": "", "cure": "any text"})));
+fn an_event_may_have_a_code_from_a_later_release() {
+    let event =
+        json!({"seq": 1, "unix_ms": 1, "node": "a:1", "kind": "handover", "code": "added-later", "text": ""});
+    assert_eq!(serde_json::from_value::<Event>(event).unwrap().code, Some(EventCode::Other));
 }
 
-#[test]
-fn amends_the_tasks_of_a_legacy_report() {
-    let report = json!({"id": "1", "node": "b:1", "kind": "failover", "outcome": "promoted", "term": 2,
-        "began_unix_ms": 1, "took_ms": 1.0, "cause": "", "evidence": [], "votes": [], "phases": [], "rescued": "",
-        "rescue_failed": "", "quarantined": "", "events": [],
-        "todo": ["a:1 is away or its server is down: x", "nothing urgent: x"]});
-    let mut report: Report = serde_json::from_value(report).unwrap();
-    report.add_task(TaskCode::Other, "new".to_owned());
-    report.remove_tasks(TaskCode::OldPrimaryAway);
-    assert_eq!(report.todo, ["nothing urgent: x", "new"]);
-    assert_eq!(report.todo_codes, [TaskCode::ReviewQuarantine, TaskCode::Other]);
-}
-
-/// Returns the Rust code at `path`, without comments, tests and the legacy decoder.
+/// Returns the Rust code at `path`, without comments and tests.
 fn product_code(path: &Path) -> String {
-    if ["tests", "legacy", "frozen_phrases"].iter().any(|name| path.file_stem().unwrap() == *name) {
+    if ["tests", "frozen_phrases"].iter().any(|name| path.file_stem().unwrap() == *name) {
         return String::new();
     }
     if path.is_dir() {

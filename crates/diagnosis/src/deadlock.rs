@@ -11,13 +11,13 @@ const DECISION_AFTER_MS: u64 = 5_000;
 impl Cluster<'_> {
     /// Returns why no leader can be elected; `None` while an election may still succeed.
     pub(crate) fn deadlock(&self) -> Option<NoPrimary> {
-        // An agent that is too old to report its election state, or that still hears a leader, has no facts.
+        // An agent that still hears a leader has no facts.
         let all_report = self.statuses().all(|status| status.election.is_some() || self.is_foreign(status));
         let replies = if all_report { self.member_replies().ok() } else { None };
         let survivors = replies.as_ref().map(MemberReplies::survivors);
         let decision = || match &survivors {
             Some(survivors) => self.decision(survivors),
-            None => self.decision_for_older_agents(),
+            None => self.decision_without_facts(),
         };
         self.paused_election(survivors.as_ref()).or_else(decision).or_else(|| self.unfit_servers())
     }
@@ -25,7 +25,7 @@ impl Cluster<'_> {
     /// Without a leader, `resume` lets only one node campaign (T4), so it should run on a node that can win.
     fn paused_election(&self, survivors: Option<&Survivors>) -> Option<NoPrimary> {
         let best = survivors.and_then(|survivors| survivors.best(None));
-        let paused = self.statuses().filter(|status| status.unfit_cause() == Some(Code::Paused));
+        let paused = self.statuses().filter(|status| status.unfit_code == Some(Code::Paused));
         let node = &paused.min_by_key(|status| Some(&status.id) != best)?.id;
         let place = if node.as_str() == self.local { String::new() } else { format!(" on {node}") };
         let text = format!(
@@ -126,7 +126,7 @@ impl Cluster<'_> {
         }
     }
 
-    fn decision_for_older_agents(&self) -> Option<NoPrimary> {
+    fn decision_without_facts(&self) -> Option<NoPrimary> {
         let invalid = || self.statuses().filter(|status| status.mysql.alive && !status.errant.is_empty());
         let has_all = |one: &&NodeStatus| {
             invalid().all(|other| received(one).contains_set(&received(other).subtract(&other.errant)))

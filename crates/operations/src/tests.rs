@@ -4,7 +4,6 @@ use crate::resize::{Resize, ResizeStep};
 use crate::restart::commits_would_stall;
 use crate::rolling::blocker::{self, Blocker, Settling, Unfit};
 use crate::rolling::order::{self, Step};
-use crate::rolling::versions;
 use crate::{Answer, Failure};
 use xenon_api::{Code, JobKind, JobStatus, Maintenance, NodeState, NodeStatus, ReplicationStatus};
 use xenon_election::{NodeId, Standing};
@@ -107,8 +106,8 @@ fn detects_blockers() {
         }];
     };
     type Change = Box<dyn Fn(&mut NodeStatus)>;
-    let warning = |text: &'static str| -> Change {
-        Box::new(move |status: &mut NodeStatus| status.warnings = vec![text.to_owned()])
+    let warning = |code: Code, text: &'static str| -> Change {
+        Box::new(move |status: &mut NodeStatus| status.findings = vec![code.warning(text)])
     };
     fn replication(status: &mut NodeStatus) -> &mut ReplicationStatus {
         status.mysql.replication.as_mut().expect("a replica")
@@ -117,8 +116,8 @@ fn detects_blockers() {
     let table: Vec<(usize, Change, &str, bool)> = vec![
         (0, Box::new(|status| status.state = NodeState::Follower), "there was an election", false),
         (0, Box::new(|status| status.mysql.writable = false), "does not take writes", true),
-        (1, warning("the cluster is paused: nobody is elected"), "paused", false),
-        (0, warning("DEGRADED: x; commits wait for no replica"), "DEGRADED", true),
+        (1, warning(Code::Paused, "the cluster is paused: nobody is elected"), "paused", false),
+        (0, warning(Code::Degraded, "DEGRADED: x; commits wait for no replica"), "DEGRADED", true),
         (1, Box::new(maintenance), "is in maintenance until 15:00", false),
         (1, Box::new(job), "is busy with a backup", false),
         (1, Box::new(|status| status.repair = Some("37 %".to_owned())), "repairs its data", false),
@@ -206,17 +205,6 @@ fn restart_must_not_stall_commits() {
     let mut pair = cluster(0, |status| status.members.retain(|member| member.id.as_str() != SECOND));
     pair.remove(1);
     assert_eq!(of(&pair), None);
-}
-
-#[test]
-fn refuses_only_agents_of_the_first_release() {
-    let released = |id, settings: &str| {
-        there(NodeStatus { version: "0.1.0".to_owned(), settings: settings.to_owned(), ..replica(id) })
-    };
-    let answers = [released(SECOND, ""), released(THIRD, "LogLevel:[INFO]")];
-    assert_eq!(versions::check(&answers, &[THIRD.to_owned()]), Ok(()));
-    let failure = versions::check(&answers, &[SECOND, THIRD].map(str::to_owned)).expect_err("too old");
-    assert!(failure.what().contains(SECOND) && !failure.what().contains(THIRD), "{failure:?}");
 }
 
 fn resize_step(answers: &[Answer], members: &[&str], remove_only: bool) -> Result<ResizeStep, String> {

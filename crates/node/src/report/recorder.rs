@@ -467,7 +467,7 @@ fn on_timeout_now(
     if steps_down {
         let code = planned.then_some(CauseCode::Handover).or(details.cause);
         let leader = details.about.as_ref().unwrap_or(from);
-        out.begin_trace(code.unwrap_or_else(|| CauseCode::from_legacy(&cause)), Some(leader), &cause);
+        out.begin_trace(code.unwrap_or_default(), Some(leader), &cause);
     }
     let now = cx.unix_ms;
     let served_unix_ms = details.served_ms_ago.map(|ago| now.saturating_sub(ago));
@@ -499,10 +499,7 @@ mod tests {
             ..TraceMetadata::default()
         };
         let cause = |planned, why, by| cause_of(&from, planned, &details(why, by));
-        assert_eq!(
-            cause(true, Some("cluster switchover"), Some("x@y")),
-            "a:1 hands over: cluster switchover, asked by x@y"
-        );
+        assert_eq!(cause(true, Some("switchover"), Some("x@y")), "a:1 hands over: switchover, asked by x@y");
         assert_eq!(cause(true, None, None), "a:1 hands over by itself");
         assert_eq!(cause(false, Some("mysqld hangs"), None), "a:1 cannot serve any more: mysqld hangs");
         assert_eq!(cause(false, None, None), "a:1 found this node ahead of itself");

@@ -9,7 +9,7 @@ macro_rules! codes {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum Code {
             $($(#[$doc])* #[serde(rename = $name)] $variant,)*
-            /// A code from a newer agent, or a warning from an agent that sends only text.
+            /// A code from a newer agent.
             #[serde(rename = "other", other)]
             Other,
         }
@@ -205,6 +205,8 @@ codes! {
     NodeDown "node-down" Critical;
     /// An agent does not answer while its server runs.
     AgentDown "agent-down" Critical;
+    /// An agent runs a release before 0.4.0, and its messages are ignored.
+    AgentTooOld "agent-too-old" Critical;
     /// The configured endpoint differs from the one in the node's record.
     EndpointChanged "endpoint-changed" Critical;
     /// The node is no longer a member.

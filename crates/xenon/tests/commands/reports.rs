@@ -5,8 +5,8 @@ use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use xenon_api::{
-    Event, EventKind, Explanation, NodeExplanation, Reply, Report, ReportHead, ReportKind, ReportOutcome,
-    ReportPhase, ReportVote, Request, Response,
+    CauseCode, Event, EventKind, Explanation, NodeExplanation, Reply, Report, ReportHead, ReportKind,
+    ReportOutcome, ReportPhase, ReportVote, Request, Response, Trigger,
 };
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
@@ -81,7 +81,7 @@ fn report() -> Report {
             outage_at_most_ms: Some(176.2),
             part_of: None,
             outage_cause: None,
-            trigger: None,
+            trigger: Some(Trigger { code: CauseCode::Mysqld, leader: Some(node(1)) }),
         },
         evidence: vec![
             "10.0.0.1:8801 reported that its server does not serve; it had answered last 92 ms before"
@@ -190,7 +190,7 @@ fn stage_with_reports() -> Stage {
     before.head.kind = ReportKind::Switchover;
     before.head.began_unix_ms -= 60_000;
     before.head.by = Some("root@db1".to_owned());
-    before.head.cause = "10.0.0.3:8801 hands over: cluster switchover".to_owned();
+    before.head.cause = "10.0.0.3:8801 hands over: switchover".to_owned();
     with_reports(&stage, 0, vec![before]);
     with_reports(&stage, 1, vec![report()]);
     with_reports(&stage, 2, Vec::new());
@@ -284,6 +284,7 @@ fn one_outage_is_one_report() {
     let mut second = report();
     second.head.began_unix_ms += 10_900;
     second.head.cause = "leader 10.0.0.3:8801 of term 4 is not heard any more".to_owned();
+    second.head.trigger = Some(Trigger { code: CauseCode::LeaderLost, leader: Some(node(3)) });
     with_reports(&stage, 0, Vec::new());
     with_reports(&stage, 1, vec![second]);
     with_reports(&stage, 2, vec![first]);
@@ -311,7 +312,7 @@ fn events_of_all_nodes_by_time() {
         stage.agents[place].event_at(OLD + after, kind, text);
     }
     let ids = stage.ids();
-    let outcome = run_cli(&stage, 1, "cluster events");
+    let outcome = run_cli(&stage, 1, "events");
     let line = |time: &str, place: usize, rest: &str| format!("2020-01-01 {time}  {}  {rest}\n", ids[place]);
     let lines = [
         line("10:00:12.345", 0, "mysqld    mysqld has died"),
@@ -320,14 +321,11 @@ fn events_of_all_nodes_by_time() {
         line("11:00:12.345", 1, "operator  cluster pause, asked by root@db1 (10.0.0.9)"),
     ];
     assert_eq!((outcome.out, outcome.err), (lines.concat(), String::new()));
-    assert_eq!(run_cli(&stage, 0, "cluster events --limit 1").out, lines[3]);
-    assert_eq!(
-        run_cli(&stage, 0, "cluster events --kind trouble --kind OPERATOR").out,
-        lines[1].clone() + &lines[3]
-    );
-    assert_eq!(run_cli(&stage, 0, &format!("cluster events --node {}", ids[0])).out, lines[..2].concat());
-    assert_eq!(run_cli(&stage, 0, "cluster events --since 1s").out, "");
-    let json = run_cli(&stage, 0, "cluster events --kind operator -o json").json();
+    assert_eq!(run_cli(&stage, 0, "events --limit 1").out, lines[3]);
+    assert_eq!(run_cli(&stage, 0, "events --kind trouble --kind OPERATOR").out, lines[1].clone() + &lines[3]);
+    assert_eq!(run_cli(&stage, 0, &format!("events --node {}", ids[0])).out, lines[..2].concat());
+    assert_eq!(run_cli(&stage, 0, "events --since 1s").out, "");
+    let json = run_cli(&stage, 0, "events --kind operator -o json").json();
     assert_eq!((json["kind"].as_str(), json["unix_ms"].as_u64()), (Some("operator"), Some(OLD + 3_600_000)));
 
     let log = |words: &str| run_cli(&stage, 0, &format!("cluster log {words}"));
@@ -338,10 +336,10 @@ fn events_of_all_nodes_by_time() {
     let wrong = log("--start-datetime '2020-01-02' --stop-datetime '2020-01-01'");
     assert_eq!(wrong.code, 2, "{wrong:?}");
     assert_eq!(log("--start-datetime yesterday").code, 2);
-    assert_eq!(run_cli(&stage, 0, "cluster events --kind nonsense").code, 2);
+    assert_eq!(run_cli(&stage, 0, "events --kind nonsense").code, 2);
     // The output names the unreachable node and still covers the others.
     stage.stop(1);
-    let outcome = run_cli(&stage, 0, "cluster events");
+    let outcome = run_cli(&stage, 0, "events");
     assert_eq!(outcome.out, lines[..2].concat());
     assert!(outcome.err.contains(&format!("cannot get the events of {}", ids[1])), "{}", outcome.err);
 }
@@ -355,7 +353,7 @@ fn events_are_followed_while_an_agent_is_down_and_back() {
     let mut child = std::process::Command::new(env!("CARGO_BIN_EXE_xenoncli"))
         .arg("-c")
         .arg(config)
-        .args(["cluster", "events", "--follow", "-o", "json"])
+        .args(["events", "--follow", "-o", "json"])
         .env_clear()
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -390,15 +388,16 @@ fn explain_merges_all_views() {
     let ids = stage.ids();
     let explanation = |by: usize| {
         let (leader, by) = (ids[0].clone(), ids[by].clone());
+        let restriction = "its vote counts only if all voters vote: a reboot";
         let nodes = ids.iter().map(|id| NodeExplanation {
-            vote_restriction: None,
+            vote_restriction: (*id == by && by != leader).then(|| restriction.to_owned()),
             node: id.clone(),
             leads: *id == leader,
             may_lead: *id != ids[2],
             why: match (*id == by, by == leader) {
                 (true, true) => vec!["it was elected in term 5".to_owned()],
                 (true, false) => {
-                    vec!["its vote counts only if all voters vote: a reboot".to_owned()]
+                    vec![restriction.to_owned()]
                 }
                 (false, true) => vec!["the leader says so".to_owned()],
                 (false, false) => vec!["only the leader observes it".to_owned()],

@@ -266,6 +266,11 @@ async fn nightly_restores_and_continues_a_store_of_the_third_release() -> Result
     continue_store_of("third", false).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_restores_and_continues_a_store_of_the_fourth_release() -> Result<()> {
+    continue_store_of("fourth", true).await
+}
+
 async fn continue_store_of(release: &str, records_time_zone: bool) -> Result<()> {
     let old = xenon_tests::earlier_release(release)?;
     let store = Store::directory()?.encrypted()?;
