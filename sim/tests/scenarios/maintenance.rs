@@ -171,6 +171,29 @@ fn a_restart_during_a_start_waits_for_the_server() {
 }
 
 #[test]
+fn the_later_of_a_waiting_shutdown_and_a_restart_counts() {
+    for (first, second, runs) in [
+        (Request::MysqlShutdown, Request::MysqlRestart, true),
+        (Request::MysqlRestart, Request::MysqlShutdown, false),
+    ] {
+        of_three(|cluster, leader| {
+            let (replica, _) = others(leader);
+            ask(cluster, replica, Request::MysqlKill);
+            cluster.run_until("mysqld has ended", 20 * SECOND, |it| !status(it, replica).mysqld.running);
+            cluster
+                .run_until("mysqld is started", 20 * SECOND, |it| status(it, replica).mysqld.pid.is_some());
+            let starting = status(cluster, replica).mysqld.pid;
+            ask(cluster, replica, first.clone());
+            ask(cluster, replica, second.clone());
+            cluster.run_for(30 * SECOND);
+            let mysqld = status(cluster, replica).mysqld;
+            assert_eq!((mysqld.running, mysqld.stopping), (runs, false));
+            assert_ne!(mysqld.pid, starting);
+        });
+    }
+}
+
+#[test]
 fn a_shutdown_right_after_the_restart_of_the_leaders_agent_hands_over() {
     for delay_ms in [0, 5, 20, 100] {
         of_three(|cluster, leader| {

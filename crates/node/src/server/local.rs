@@ -111,14 +111,7 @@ pub(crate) struct Local {
     pub(super) primary_died: bool,
     /// This server was the primary since the agent started.
     pub(super) was_primary: bool,
-    /// An operator asked to shut down the primary's mysqld. The shutdown waits for the handover.
-    pub(super) shutdown_after_handover: bool,
-    /// An operator asked to shut down a mysqld that is starting. The shutdown waits until it answers.
-    pub(super) shutdown_after_start: bool,
-    /// mysqld has been told to end for an operator's shutdown or kill, and still runs.
-    pub(super) is_ending: bool,
-    /// An operator asked for a restart of mysqld, which has not ended yet.
-    pub(super) restart: Option<Restart>,
+    pub(super) stop: Option<Stop>,
     /// The pending steps, as the status shows them.
     pub(super) doing: Vec<String>,
     /// The warnings of the last plan, and of its running operation.
@@ -142,13 +135,19 @@ pub(super) enum ProcessState {
     Running(Mysqld),
 }
 
-/// The progress of a mysqld restart.
+/// An operator's request that has yet to end mysqld. The later of a shutdown and a restart counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Restart {
-    /// The restart waits for the running operation.
-    Requested,
-    /// mysqld is shutting down.
-    ShuttingDown,
+pub(super) enum Stop {
+    /// A shutdown waits until a starting mysqld answers.
+    AfterStart,
+    /// A shutdown waits for the handover, and for the end of the former primary's sessions.
+    AfterHandover,
+    /// mysqld has got the signal for a shutdown or a kill.
+    Ending,
+    /// A restart waits for the running operation.
+    RestartWaits,
+    /// mysqld has got the signal for a restart.
+    Restarting,
 }
 
 /// The purpose of an operation, which decides whether a role change aborts it.
@@ -264,10 +263,7 @@ impl Local {
             promoted: None,
             primary_died: false,
             was_primary: primary,
-            shutdown_after_handover: false,
-            shutdown_after_start: false,
-            is_ending: false,
-            restart: None,
+            stop: None,
             doing: Vec::new(),
             plan_warnings: Vec::new(),
             warnings: Vec::new(),

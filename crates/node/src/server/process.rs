@@ -2,7 +2,7 @@
 
 use super::Server;
 use super::faults::ask_paths;
-use super::local::ProcessState;
+use super::local::{ProcessState, Stop};
 use super::observation::is_semi_sync_source;
 use crate::clock::millis;
 use crate::server::tail;
@@ -147,9 +147,9 @@ impl Server {
         }
         out.log(EventKind::Mysqld, format!("mysqld (process {pid}) has died or is ending"));
         let local = &mut self.local;
+        let is_restart = matches!(local.stop, Some(Stop::RestartWaits | Stop::Restarting));
+        local.stop.take_if(|stop| is_restart || *stop == Stop::Ending);
         // During maintenance, mysqld stays down after any shutdown but is still restarted after a crash.
-        let is_restart = local.restart.take().is_some();
-        local.is_ending = false;
         if cx.in_maintenance && local.health.verdict() == Verdict::Dying && !is_restart {
             local.monitor = false;
         }

@@ -1,7 +1,7 @@
 //! Handles an operator's requests to start, shut down, restart or kill mysqld, and to switch its monitor on or off.
 
 use super::Server;
-use super::local::{ProcessState, Restart};
+use super::local::{ProcessState, Stop};
 use crate::{Action, Caller, CoreRequest, Out, ReplyTo, ServerContext};
 use xenon_api::{EventKind, Reply};
 use xenon_election::{Request, State};
@@ -9,17 +9,12 @@ use xenon_election::{Request, State};
 impl Server {
     /// Returns whether an operator's shutdown, restart or kill has yet to end the process.
     pub(crate) fn is_stop_requested(&self) -> bool {
-        let local = &self.local;
-        local.is_ending
-            || local.shutdown_after_handover
-            || local.shutdown_after_start
-            || local.restart.is_some()
+        self.local.stop.is_some()
     }
 
     pub(crate) fn mysql_start(&mut self, cx: &ServerContext, out: &mut Out) -> Reply {
         // A requested shutdown may still be in progress. Make sure that mysqld is restarted after it.
-        self.local.shutdown_after_handover = false;
-        self.local.shutdown_after_start = false;
+        self.local.stop.take_if(|stop| matches!(stop, Stop::AfterStart | Stop::AfterHandover));
         if let Some(mysqld) = self.local.mysqld() {
             let pid = mysqld.pid;
             self.local.restarts.reset();
@@ -74,13 +69,13 @@ impl Server {
             return Some((Request::HandOver { target: None }, ReplyTo::Shutdown(Some(caller))));
         } else if self.local.may_be_starting() {
             self.local.monitor = false;
-            self.local.shutdown_after_start = true;
+            self.local.stop = Some(Stop::AfterStart);
             Reply::done(
                 "mysqld is starting or ending; then it shuts down and stays down until: xenoncli mysql start. To end it \
                  at once: xenoncli mysql kill",
             )
         } else if self.has_former_sessions(cx) {
-            self.local.shutdown_after_handover = true;
+            self.local.stop = Some(Stop::AfterHandover);
             Reply::done(
                 "the former primary's sessions are ended; then mysqld shuts down and stays down until: xenoncli mysql start",
             )
@@ -98,10 +93,7 @@ impl Server {
 
     /// Continues a shutdown that was requested during the start.
     fn shut_down_after_start(&mut self, cx: &ServerContext, out: &mut Out) -> Option<CoreRequest> {
-        if !self.local.shutdown_after_start || self.local.may_be_starting() {
-            return None;
-        }
-        self.local.shutdown_after_start = false;
+        self.local.stop = None;
         self.local.mysqld()?;
         if cx.core.state() == State::Leader {
             // The server stays under the monitor if the handover fails.
@@ -109,7 +101,7 @@ impl Server {
             return Some((Request::HandOver { target: None }, ReplyTo::Shutdown(None)));
         }
         if self.has_former_sessions(cx) {
-            self.local.shutdown_after_handover = true;
+            self.local.stop = Some(Stop::AfterHandover);
         } else {
             self.terminate_mysqld(out);
         }
@@ -144,19 +136,16 @@ impl Server {
         }
         self.local.monitor = true;
         self.local.restarts.reset();
-        self.local.restart = Some(Restart::Requested);
+        self.local.stop = Some(Stop::RestartWaits);
         Reply::done(format!("mysqld (process {pid}) shuts down, and is started again"))
     }
 
     /// Shuts mysqld down for a restart, once a former primary's sessions have been killed.
     fn shut_down_for_restart(&mut self, cx: &ServerContext, out: &mut Out) {
-        if self.local.restart != Some(Restart::Requested) {
-            return;
-        }
         let pid = match self.local.pid() {
             Some(pid) if !cx.leads() => pid,
             _ => {
-                self.local.restart = None;
+                self.local.stop = None;
                 return out
                     .log(EventKind::Mysqld, "mysqld is not restarted: this node leads, or it has ended");
             }
@@ -165,11 +154,11 @@ impl Server {
             return;
         }
         if self.local.sessions_killed && self.local.op.is_none() {
-            self.local.restart = Some(Restart::ShuttingDown);
+            self.local.stop = Some(Stop::Restarting);
             out.act(Action::TerminateMysqld { pid });
         } else if self.local.access_denied && !self.local.sessions_killed {
             // D2: the agent cannot end the sessions, and a clean shutdown would acknowledge their waiting commits.
-            self.local.restart = Some(Restart::ShuttingDown);
+            self.local.stop = Some(Stop::Restarting);
             out.log(
                 EventKind::Mysqld,
                 "mysqld is killed for the restart: it refuses this agent, and may be open",
@@ -191,7 +180,7 @@ impl Server {
                 Reply::Refused(refusal)
             }
             Reply::Ok(_) => {
-                self.local.shutdown_after_handover = true;
+                self.local.stop = Some(Stop::AfterHandover);
                 Reply::done(
                     "leadership is handed over; then mysqld shuts down and stays down until: xenoncli mysql start",
                 )
@@ -211,7 +200,7 @@ impl Server {
             return Reply::done("mysqld does not run");
         };
         out.act(Action::TerminateMysqld { pid });
-        self.local.is_ending = true;
+        self.local.stop = Some(Stop::Ending);
         // Otherwise it would be started again at once.
         self.local.monitor = false;
         Reply::done(format!(
@@ -222,25 +211,25 @@ impl Server {
     /// Continues the shutdowns that had to wait.
     #[must_use]
     pub(crate) fn continue_shutdown(&mut self, cx: &ServerContext, out: &mut Out) -> Option<CoreRequest> {
-        self.shut_down_for_restart(cx, out);
-        let hand_over = self.shut_down_after_start(cx, out);
-        self.shut_down_after_handover(cx, out);
-        hand_over
+        match self.local.stop? {
+            Stop::AfterStart if !self.local.may_be_starting() => return self.shut_down_after_start(cx, out),
+            Stop::AfterHandover if !cx.core.is_handing_over() => self.shut_down_after_handover(cx, out),
+            Stop::RestartWaits => self.shut_down_for_restart(cx, out),
+            _ => {}
+        }
+        None
     }
 
     /// Shuts mysqld down once the preceding handover has ended, or cancels the shutdown if that was aborted.
     fn shut_down_after_handover(&mut self, cx: &ServerContext, out: &mut Out) {
-        if !self.local.shutdown_after_handover || cx.core.is_handing_over() {
-            return;
-        }
         if cx.core.state() == State::Leader {
-            self.local.shutdown_after_handover = false;
+            self.local.stop = None;
             let why = "mysqld was not shut down: the preceding handover was aborted";
             return out.log_warning(why);
         }
         // Wait until fencing has killed the former primary's sessions.
         if self.local.sessions_killed && self.local.op.is_none() {
-            self.local.shutdown_after_handover = false;
+            self.local.stop = None;
             self.terminate_mysqld(out);
         }
     }
@@ -253,7 +242,7 @@ impl Server {
             return Reply::refused("mysqld does not run", "nothing to kill");
         };
         out.act(Action::KillMysqld { pid });
-        self.local.is_ending = true;
+        self.local.stop.get_or_insert(Stop::Ending);
         let consequence =
             if self.local.monitor { "the monitor starts it again" } else { "the monitor is off" };
         Reply::done(format!("mysqld (process {pid}) killed; {consequence}"))
