@@ -12,6 +12,9 @@ use xenon_gtid::GtidSet;
 use xenon_plan::rebuild::BackupToolInfo;
 use xenon_plan::{HostError, SqlError};
 
+/// The time for an answer that an agent gives from its memory.
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Performs IO for a procedure, and decides nothing.
 pub trait Host: Sync {
     /// Sends a request to an agent, which may be this node's own.
@@ -67,24 +70,36 @@ pub type CallResult = Result<Reply, CallError>;
 /// A failed request to an agent. Every variant carries the message for the operator.
 #[derive(Debug, Clone)]
 pub enum CallError {
-    /// The agent is unreachable or too slow.
-    NoAnswer(String),
+    /// The agent is unreachable or too slow. The second text is the cause alone, without the endpoint and the advice.
+    NoAnswer(String, String),
     /// The agent at that address has this other name.
     OtherName(String, NodeId),
-    /// The agent cannot communicate with this one, for example because their secrets differ.
+    /// One agent refuses the other's secret or certificate.
+    Distrusted(String),
+    /// The agent has rejected the request with this HTTP status.
+    Rejected(String, u16),
+    /// The agent cannot communicate with this one for another reason.
     Incompatible(String),
 }
 
 impl fmt::Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::NoAnswer(message) | Self::OtherName(message, _) | Self::Incompatible(message)) = self;
+        let (Self::NoAnswer(message, _)
+        | Self::OtherName(message, _)
+        | Self::Distrusted(message)
+        | Self::Rejected(message, _)
+        | Self::Incompatible(message)) = self;
         f.write_str(message)
     }
 }
 
 /// Asks a node for its status.
 pub async fn status_of(host: &impl Host, node: &NodeId) -> Result<Box<NodeStatus>, HostError> {
-    match host.call(node, Request::Status, Duration::from_secs(2)).await {
+    status_in(host.call(node, Request::Status, STATUS_TIMEOUT).await)
+}
+
+pub(crate) fn status_in(reply: CallResult) -> Result<Box<NodeStatus>, HostError> {
+    match reply {
         Ok(Reply::Ok(Response::Status(status))) => Ok(status),
         Ok(Reply::Refused(refusal)) => Err(refusal.what.into()),
         Ok(_) => Err("it sent an unexpected reply".into()),

@@ -55,7 +55,6 @@ pub use node::view::{Check, Checks, MetricsSnapshot};
 pub use node::{AgentWarnings, Node, is_primary_of};
 pub(crate) use out::Out;
 pub use protocol::*;
-pub use purge::purge_answer;
 pub use rebuild::admission;
 pub use rebuild::import::{compare_data, refuse_while_importing};
 pub use rebuild::{SavedRebuild, bytes};

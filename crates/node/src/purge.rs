@@ -5,10 +5,11 @@
 
 use crate::archive::Archive;
 use crate::clock::millis;
-use crate::{Action, Caller, Context, Out, backup_hold};
+use crate::host::STATUS_TIMEOUT;
+use crate::{Action, Caller, Context, Inquiry, Out, backup_hold};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use xenon_api::{Code, EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Warning};
+use xenon_api::{Code, EventKind, NodeStatus, PurgeHold, PurgeStatus, Reply, Request, Warning};
 use xenon_config::Config;
 use xenon_election::{GroupConfig, NodeId, State};
 use xenon_plan::backup_hold::{BackupHold, NewestBackup};
@@ -124,7 +125,8 @@ impl Purge {
         };
         self.next = now + self.interval;
         self.running = true;
-        out.act(Action::PollForPurge(Box::new(config)));
+        let others = with_data(&config, &me).cloned().collect();
+        out.ask_agents(Inquiry::Purge(Box::new(config)), others, Request::Status, STATUS_TIMEOUT);
     }
 
     /// Decides what to purge from the members' answers. `own_hold` is this node's reason to keep all binlogs.
@@ -290,7 +292,7 @@ impl Purge {
 }
 
 /// Extracts the purge input from a member's status. `config` is the asking node's configuration.
-pub fn purge_answer(status: NodeStatus, config: &GroupConfig) -> PurgeAnswer {
+pub(crate) fn purge_answer(status: NodeStatus, config: &GroupConfig) -> PurgeAnswer {
     let (executed, replication) = (&status.mysql.executed, status.mysql.replication.as_ref());
     let applies = replication.is_some_and(|r| r.sql_running && !executed.contains_set(&r.retrieved));
     let members: BTreeSet<&NodeId> = status.members.iter().map(|member| &member.id).collect();

@@ -8,7 +8,7 @@ use crate::world::queue::{Event, MS};
 use std::net::{IpAddr, Ipv4Addr};
 use xenon_api::{Envelope, Reply, Request};
 use xenon_election::NodeId;
-use xenon_node::{Action, FollowUp, Input, StateWrite, SurvivorAnswer, purge_answer};
+use xenon_node::{Action, FollowUp, Input, StateWrite};
 use xenon_plan::HostError;
 
 impl World {
@@ -82,17 +82,8 @@ impl World {
             Action::ClosePorts => self.send_input(at, 20 * MS, Input::PortsClosed),
             Action::AwaitDrain { .. } | Action::ListPinned { .. } => {}
             Action::LogIn { attempt, node, timeout, .. } => self.log_in(at, attempt, &node, timeout),
-            Action::Ping { node, timeout } => {
-                let answered = node_of(node.as_str()).is_some_and(|to| self.reaches(at, to));
-                let delay = if answered { 2 * MS } else { u64::try_from(timeout.as_micros()).unwrap_or(0) };
-                self.send_input(at, delay, Input::Pinged { node, answered });
-            }
-            Action::AskVoter { node, timeout } => {
-                let to = node_of(node.as_str()).filter(|to| self.reaches(at, *to));
-                let status = to.and_then(|to| Some(Box::new(self.nodes[to].agent.as_ref()?.node.status())));
-                let delay =
-                    if status.is_some() { 2 * MS } else { u64::try_from(timeout.as_micros()).unwrap_or(0) };
-                self.send_input(at, delay, Input::VoterAnswered { node, status });
+            Action::AskAgents { inquiry, nodes, request, timeout } => {
+                self.ask_agents(at, inquiry, nodes, &request, timeout);
             }
             Action::AskSources { own, servers } => {
                 let answers = servers.into_iter().filter_map(|(id, ..)| {
@@ -111,29 +102,6 @@ impl World {
             }
             Action::ObservePrimaryTasks { .. } => {
                 self.send_input(at, 2 * MS, Input::PrimaryTasks(Box::default()));
-            }
-            Action::AskSurvivors { others, question } => {
-                let answers = others.into_iter().map(|id| {
-                    let to = node_of(id.as_str()).filter(|to| self.reaches(at, *to));
-                    let agent = to.and_then(|to| self.nodes[to].agent.as_ref());
-                    let answer = match agent {
-                        Some(agent) => SurvivorAnswer::Facts(Box::new(agent.node.survivor_facts())),
-                        None if self.refuses_secret(at, &id) => SurvivorAnswer::WrongSecret,
-                        None => SurvivorAnswer::Unreachable("does not answer".to_owned()),
-                    };
-                    (id, answer)
-                });
-                let answers = answers.collect();
-                self.send_input(at, 5 * MS, Input::Survivors(question, answers));
-            }
-            Action::PollForPurge(config) => {
-                let others =
-                    config.members.iter().filter(|(id, it)| **id != self.nodes[at].id && !it.witness);
-                let answers = others.filter_map(|(id, _)| {
-                    Some((id.to_string(), purge_answer(*self.status_of(at, id).ok()?, &config)))
-                });
-                let answers = answers.collect();
-                self.send_input(at, 5 * MS, Input::PurgeAnswers(answers));
             }
             Action::Purge { within } => self.purge(at, within.as_ref()),
             // A simulated purge has only one step.

@@ -4,10 +4,12 @@ use crate::mutants::Mutant;
 use crate::schedule::text::node_of;
 use crate::world::World;
 use crate::world::queue::{Event, MS, SECOND, Us};
+use std::collections::BTreeMap;
 use std::sync::mpsc::Sender;
+use std::time::Duration;
 use xenon_api::{Call, NodeStatus, PROTOCOL_VERSION, Reply, Request, Response};
 use xenon_election::NodeId;
-use xenon_node::{Caller, Input};
+use xenon_node::{CallError, CallResult, Caller, Input, Inquiry};
 
 const TIMEOUT: Us = 3 * SECOND;
 
@@ -34,6 +36,10 @@ pub(crate) enum ReplyTo {
     },
 }
 
+pub(super) fn no_answer(node: &NodeId) -> CallError {
+    CallError::NoAnswer(format!("{node} does not answer"), "does not answer".to_owned())
+}
+
 impl World {
     /// Sends a request to an agent, which may be on the same host.
     pub(crate) fn call(&mut self, from: usize, to: &NodeId, request: Request, waits: ReplyTo) {
@@ -48,6 +54,44 @@ impl World {
             }
             None => self.enqueue(MS, Event::CallEnds { caller }),
         }
+    }
+
+    /// Answers a node's question from the present state of the other nodes.
+    pub(super) fn ask_agents(
+        &mut self,
+        at: usize,
+        inquiry: Inquiry,
+        nodes: Vec<NodeId>,
+        request: &Request,
+        timeout: Duration,
+    ) {
+        let replies: BTreeMap<_, _> =
+            nodes.iter().map(|id| (id.clone(), self.reply_of(at, id, request))).collect();
+        let delay = match inquiry {
+            // The calls of these fail at once, as with a refused connection.
+            Inquiry::LostCommits | Inquiry::Survivors(_) | Inquiry::Purge(_) => 5 * MS,
+            _ if replies.values().any(Result::is_err) => timeout.as_micros() as Us,
+            Inquiry::Fencing { .. } => MS,
+            Inquiry::Link | Inquiry::VoterState => 2 * MS,
+        };
+        self.send_input(at, delay, Input::Replies(inquiry, replies));
+    }
+
+    fn reply_of(&self, from: usize, id: &NodeId, request: &Request) -> CallResult {
+        if self.refuses_secret(from, id) {
+            return Err(CallError::Distrusted(format!("{id} has another secret")));
+        }
+        let to = node_of(id.as_str()).filter(|to| self.reaches(from, *to)).ok_or_else(|| no_answer(id))?;
+        let node = &self.nodes[to].agent.as_ref().ok_or_else(|| no_answer(id))?.node;
+        Ok(Reply::Ok(match request {
+            Request::Ping => Response::Pong { id: id.clone() },
+            Request::Status => Response::Status(Box::new(node.status())),
+            Request::SurvivorFacts => Response::Survivor(Box::new(node.survivor_facts())),
+            Request::LostCommits { cluster, known } => {
+                Response::LostCommits(Box::new(self.lost_commits(to, cluster, known)))
+            }
+            other => unreachable!("the simulator has no reply to {other:?}"),
+        }))
     }
 
     /// Sends a xenoncli request to the local agent.

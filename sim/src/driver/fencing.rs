@@ -5,7 +5,7 @@ use crate::world::World;
 use crate::world::queue::{Event, MS, Us};
 use xenon_config::FencePolicy;
 use xenon_election::Term;
-use xenon_node::{FenceAction, FenceEvent, Input};
+use xenon_node::{FenceAction, Input};
 use xenon_plan::HostError;
 
 /// The behaviour of the fencing command in a run.
@@ -31,12 +31,6 @@ impl World {
     pub(super) fn on_fence_action(&mut self, at: usize, action: FenceAction) {
         let running = self.nodes[at].agent.as_mut().and_then(|agent| agent.fence.take());
         let running = match action {
-            FenceAction::Probe { attempt, node, timeout } => {
-                let reachable = self.status_of(at, &node).is_ok();
-                let delay = if reachable { MS } else { timeout.as_micros() as Us };
-                self.send_input(at, delay, Input::Fence(attempt, FenceEvent::Probed { reachable }));
-                running
-            }
             FenceAction::Run { attempt, target, term, until } => {
                 let takes = self.setup.fence_device.map_or(0, |device| device.takes_ms * MS);
                 self.enqueue(takes, Event::FenceEnds { at });
@@ -79,6 +73,6 @@ impl World {
             }
         }
         let result = if works { Ok(()) } else { Err("the power switch does not answer".to_owned()) };
-        self.send_input(at, MS, Input::Fence(attempt, FenceEvent::Finished(result.map_err(HostError::from))));
+        self.send_input(at, MS, Input::Fenced(attempt, result.map_err(HostError::from)));
     }
 }

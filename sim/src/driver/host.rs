@@ -14,7 +14,7 @@ use std::time::Duration;
 use xenon_api::{DonorFacts, Reply, Request};
 use xenon_election::NodeId;
 use xenon_gtid::GtidSet;
-use xenon_node::{CallError, CallResult, DiskSpace, Host, Input};
+use xenon_node::{CallResult, DiskSpace, Host, Input};
 use xenon_plan::SqlError;
 use xenon_plan::rebuild::{BackupToolInfo, CopyMethod};
 
@@ -96,7 +96,7 @@ impl SimHost {
 impl Host for SimHost {
     async fn call(&self, node: &NodeId, request: Request, _: Duration) -> CallResult {
         let reply = self.perform(Io::Call(node.clone(), Box::new(request))).await;
-        reply.ok_or_else(|| CallError::NoAnswer(format!("{node} does not answer")))
+        reply.ok_or_else(|| super::calls::no_answer(node))
     }
 
     async fn join<F: Future<Output: Send> + Send>(&self, futures: Vec<F>) -> Vec<F::Output> {

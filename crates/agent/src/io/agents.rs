@@ -1,18 +1,15 @@
 //! Requests and notifications to other agents, and queries of their servers.
 
 use super::Context;
+use super::host::call_error;
 use futures_util::StreamExt;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use xenon_api::{Reply, Request, Response};
-use xenon_channel::ChannelError;
-use xenon_election::{GroupConfig, NodeId};
+use xenon_election::NodeId;
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_mysql::{accepts_native_passwords_at, peer_grants, source_at};
-use xenon_node::{
-    ClientActivity, FollowUp, ForceMajorityRequest, Input, Preflight, SurvivorAnswer, purge_answer,
-};
+use xenon_node::{ClientActivity, FollowUp, Input, Inquiry, Preflight};
 
 /// How long an agent may take to accept a notification.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -24,6 +21,21 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
 const CONCURRENT_SERVERS_MAX: usize = 8;
 const CONCURRENT_AGENTS_MAX: usize = 16;
+
+pub(super) async fn ask_all(
+    context: Arc<Context>,
+    inquiry: Inquiry,
+    nodes: Vec<NodeId>,
+    request: Request,
+    timeout: Duration,
+) {
+    let calls = futures_util::stream::iter(nodes).map(|node| async {
+        let reply = context.ask(&node, request.clone(), timeout).await.map_err(call_error);
+        (node, reply)
+    });
+    let replies = calls.buffer_unordered(CONCURRENT_AGENTS_MAX).collect().await;
+    context.report(Input::Replies(inquiry, replies)).await;
+}
 
 /// Sends a notification and ignores the reply: notifications are either repeated or purely informational.
 pub(super) async fn tell(context: Arc<Context>, node: NodeId, request: Request) {
@@ -86,20 +98,6 @@ pub(super) async fn log_in(context: Arc<Context>, attempt: u64, host: String, po
     context.report(Input::LoggedIn { attempt, result }).await;
 }
 
-/// L7: checks that a member's agent answers this one.
-pub(super) async fn ping(context: Arc<Context>, node: NodeId, timeout: Duration) {
-    let answered = context.ask(&node, Request::Ping, timeout).await.is_ok();
-    context.report(Input::Pinged { node, answered }).await;
-}
-
-pub(super) async fn ask_voter(context: Arc<Context>, node: NodeId, timeout: Duration) {
-    let status = match context.ask(&node, Request::Status, timeout).await {
-        Ok(Reply::Ok(Response::Status(status))) => Some(status),
-        _ => None,
-    };
-    context.report(Input::VoterAnswered { node, status }).await;
-}
-
 /// A query that fails counts as no activity. The XA check is repeated, strictly, when writes are closed.
 async fn client_activity(context: &Context, dry_run_ports: Option<Vec<NodeId>>) -> ClientActivity {
     let prepared_xa = context.mysql_client.unfenced_xa(STATUS_TIMEOUT).await.unwrap_or_default();
@@ -131,47 +129,4 @@ pub(super) async fn ask_sources(context: Arc<Context>, own: Uuid, servers: Vec<(
     });
     let answers: Vec<_> = answers.buffered(CONCURRENT_SERVERS_MAX).collect().await;
     context.report(Input::Sources { own, servers: answers.into_iter().flatten().collect() }).await;
-}
-
-/// C6: asks the other members for their state.
-pub(super) async fn ask_survivors(
-    context: Arc<Context>,
-    others: Vec<NodeId>,
-    question: ForceMajorityRequest,
-) {
-    let asked = &context;
-    let answers = futures_util::stream::iter(others).map(|id| async move {
-        let answer = match asked.ask(&id, Request::SurvivorFacts, STATUS_TIMEOUT).await {
-            Ok(Reply::Ok(Response::Survivor(facts))) => SurvivorAnswer::Facts(facts),
-            Ok(_) | Err(ChannelError::Refused { status: 400, .. }) => SurvivorAnswer::Unsupported,
-            Err(ChannelError::Unreachable { reason, .. }) => {
-                SurvivorAnswer::Unreachable(format!("cannot be reached: {reason}"))
-            }
-            Err(ChannelError::Timeout { after, .. }) => {
-                SurvivorAnswer::Unreachable(format!("did not answer within {} ms", after.as_millis()))
-            }
-            Err(error) if error.is_distrust() => SurvivorAnswer::WrongSecret,
-            Err(error) => SurvivorAnswer::Unreachable(error.to_string()),
-        };
-        (id, answer)
-    });
-    let answers: BTreeMap<_, _> = answers.buffer_unordered(CONCURRENT_AGENTS_MAX).collect().await;
-    context.report(Input::Survivors(question, answers)).await;
-}
-
-/// Asks every other member with data what it has executed; one that does not answer in time is left out.
-pub(super) async fn ask_for_purge(context: Arc<Context>, config: Box<GroupConfig>) {
-    let others = config.members.iter().filter(|(id, member)| **id != context.me && !member.witness);
-    let asked: Vec<NodeId> = others.map(|(id, _)| id.clone()).collect();
-    let (context, config) = (&context, &config);
-    let answers = futures_util::stream::iter(asked).map(|id| async move {
-        let Ok(Reply::Ok(Response::Status(status))) = context.ask(&id, Request::Status, STATUS_TIMEOUT).await
-        else {
-            return None;
-        };
-        Some((id.to_string(), purge_answer(*status, config)))
-    });
-    let answers: Vec<_> = answers.buffer_unordered(CONCURRENT_AGENTS_MAX).collect().await;
-    let answers: BTreeMap<_, _> = answers.into_iter().flatten().collect();
-    context.report(Input::PurgeAnswers(answers)).await;
 }

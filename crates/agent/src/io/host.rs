@@ -51,18 +51,7 @@ impl<'a> RealHost<'a> {
 
 impl Host for RealHost<'_> {
     async fn call(&self, node: &NodeId, request: Request, timeout: Duration) -> CallResult {
-        ask(self.context, node, request, timeout).await.map_err(|error| {
-            let message = error.to_string();
-            match error {
-                ChannelError::Unreachable { .. } | ChannelError::Timeout { .. } => {
-                    CallError::NoAnswer(message)
-                }
-                ChannelError::WrongPeer { presented, .. } => {
-                    CallError::OtherName(message, NodeId::new(presented))
-                }
-                _ => CallError::Incompatible(message),
-            }
-        })
+        ask(self.context, node, request, timeout).await.map_err(call_error)
     }
 
     async fn join<F: Future<Output: Send> + Send>(&self, futures: Vec<F>) -> Vec<F::Output> {
@@ -122,6 +111,22 @@ impl Host for RealHost<'_> {
             }
         }
         Ok(())
+    }
+}
+
+pub(super) fn call_error(error: ChannelError) -> CallError {
+    let message = error.to_string();
+    match error {
+        ChannelError::Unreachable { reason, .. } => {
+            CallError::NoAnswer(message, format!("cannot be reached: {reason}"))
+        }
+        ChannelError::Timeout { after, .. } => {
+            CallError::NoAnswer(message, format!("did not answer within {} ms", after.as_millis()))
+        }
+        ChannelError::WrongPeer { presented, .. } => CallError::OtherName(message, NodeId::new(presented)),
+        ChannelError::Refused { status, .. } => CallError::Rejected(message, status),
+        _ if error.is_distrust() => CallError::Distrusted(message),
+        _ => CallError::Incompatible(message),
     }
 }
 

@@ -1,15 +1,13 @@
-//! Finds the commits that the cluster has lost: on a removed member, in the local binary log, and in kept directories.
+//! Finds the commits that the cluster has lost: in the local binary log, and in kept directories.
 
 use super::Context;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use xenon_api::{KeptDirectory, LOST_COMMITS_TIMEOUT, Reply, Request, Response};
+use xenon_api::KeptDirectory;
 use xenon_backup::Layout;
-use xenon_channel::ChannelError;
-use xenon_election::NodeId;
 use xenon_mysqld::{DiskLimits, count_lost_commits, quarantined_commits};
-use xenon_node::{Input, LossAction, LossEvent, LostMemberAnswer};
+use xenon_node::{Input, LossAction, LossEvent};
 use xenon_plan::HostError;
 
 /// The deadline is shorter than the caller's.
@@ -19,10 +17,6 @@ const KEPT_MAX: usize = 10;
 
 pub(super) async fn run(context: Arc<Context>, action: LossAction) {
     let event = match action {
-        LossAction::Ask { node, request } => {
-            let answer = ask(&context, &node, request).await;
-            LossEvent::Answered { node, answer }
-        }
         LossAction::Count { paths, known, expected } => {
             let server = Some(context.mysql_client.event_lister());
             let counted = count_lost_commits(&paths, &known, &expected, COUNT_LIMITS, server).await;
@@ -38,18 +32,6 @@ pub(super) async fn run(context: Arc<Context>, action: LossAction) {
         }
     };
     context.report(Input::Loss(Box::new(event))).await;
-}
-
-async fn ask(context: &Context, node: &NodeId, request: Request) -> LostMemberAnswer {
-    match context.ask(node, request, LOST_COMMITS_TIMEOUT).await {
-        Ok(Reply::Ok(Response::LostCommits(commits))) => LostMemberAnswer::Counted(*commits),
-        Ok(Reply::Refused(refusal)) => LostMemberAnswer::NotCounted(refusal.what),
-        Ok(Reply::Ok(_)) | Err(ChannelError::Refused { .. }) => {
-            LostMemberAnswer::NotCounted("its agent is too old, or refuses the question".to_owned())
-        }
-        Err(error) if error.is_distrust() => LostMemberAnswer::WrongSecret,
-        Err(_) => LostMemberAnswer::Silent,
-    }
 }
 
 /// The node waits for one list at a time, so a hung disk occupies one thread.

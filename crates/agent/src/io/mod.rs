@@ -223,9 +223,8 @@ impl Io {
             Action::LogIn { attempt, host, port, timeout, .. } => {
                 tokio::spawn(agents::log_in(context, attempt, host, port, timeout));
             }
-            Action::Ping { node, timeout } => drop(tokio::spawn(agents::ping(context, node, timeout))),
-            Action::AskVoter { node, timeout } => {
-                drop(tokio::spawn(agents::ask_voter(context, node, timeout)))
+            Action::AskAgents { inquiry, nodes, request, timeout } => {
+                tokio::spawn(agents::ask_all(context, inquiry, nodes, request, timeout));
             }
             Action::AskSources { own, servers } => {
                 tokio::spawn(agents::ask_sources(context, own, servers));
@@ -236,10 +235,6 @@ impl Io {
             Action::ObservePrimaryTasks { source, known } => {
                 tokio::spawn(duties::observe(context, source, known));
             }
-            Action::AskSurvivors { others, question } => {
-                tokio::spawn(agents::ask_survivors(context, others, question));
-            }
-            Action::PollForPurge(config) => drop(tokio::spawn(agents::ask_for_purge(context, config))),
             Action::Purge { within } => {
                 self.is_purge_stopped = Arc::default();
                 tokio::spawn(questions::purge(context, within, Arc::clone(&self.is_purge_stopped)));

@@ -2,12 +2,13 @@
 
 mod history;
 
-use crate::{Action, Context, FenceAction, FenceEvent, MemberServer, Out};
+use crate::{Action, Context, FenceAction, Inquiry, MemberServer, Out};
 use history::LeaderHistory;
 use std::time::{Duration, Instant};
-use xenon_api::{Code, Command, Envelope, EventKind, Leaderships, Reply, Warning};
+use xenon_api::{Code, Command, Envelope, EventKind, Leaderships, Reply, Request, Warning};
 use xenon_config::{Config, FencePolicy};
 use xenon_election::{Election, NodeId, Term};
+use xenon_plan::HostError;
 
 /// The pause after a failed attempt under [`FencePolicy::Wait`].
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -107,11 +108,8 @@ impl Fencing {
             Phase::Waiting { until } if until <= cx.now => {
                 self.attempt += 1;
                 job.phase = Phase::Probing;
-                out.act(Action::Fence(FenceAction::Probe {
-                    attempt: self.attempt,
-                    node,
-                    timeout: cx.clock.election(),
-                }));
+                let inquiry = Inquiry::Fencing { attempt: self.attempt };
+                out.ask_agents(inquiry, vec![node], Request::Ping, cx.clock.election());
             }
             Phase::Confirming { lease } if Some(until) > lease => {
                 job.phase = Phase::Running { deadline: cx.now + Duration::from_millis(timeout_ms), until };
@@ -139,28 +137,35 @@ impl Fencing {
         }
     }
 
-    pub(crate) fn on_event(&mut self, cx: &Context, out: &mut Out, attempt: u64, event: FenceEvent) {
+    pub(crate) fn on_probed(&mut self, cx: &Context, attempt: u64, is_reachable: bool) {
         let Some(job) = self.job.as_mut().filter(|_| attempt == self.attempt) else { return };
+        match job.phase {
+            Phase::Probing if is_reachable => self.history.clear(&job.target.node, job.term),
+            Phase::Probing => job.phase = Phase::Confirming { lease: authority(cx) },
+            _ => {}
+        }
+    }
+
+    pub(crate) fn on_finished(
+        &mut self,
+        cx: &Context,
+        out: &mut Out,
+        attempt: u64,
+        result: Result<(), HostError>,
+    ) {
+        let Some(job) = self.job.as_ref().filter(|_| attempt == self.attempt) else { return };
+        let Phase::Running { until, .. } = job.phase else { return };
         let node = &job.target.node;
-        match (job.phase, event) {
-            (Phase::Probing, FenceEvent::Probed { reachable: true }) => self.history.clear(node, job.term),
-            (Phase::Probing, FenceEvent::Probed { reachable: false }) => {
-                job.phase = Phase::Confirming { lease: authority(cx) };
-            }
-            (Phase::Running { .. }, FenceEvent::Finished(Ok(()))) => {
+        match result {
+            Ok(()) => {
                 out.phase("fenced");
                 out.log(EventKind::Hook, format!("{node} is fenced"));
                 self.history.clear(node, job.term);
                 self.job = None;
             }
             // The end of the lease killed the command, so the failure policy does not apply.
-            (Phase::Running { until, .. }, FenceEvent::Finished(Err(_))) if until <= cx.now => {
-                self.abort(out)
-            }
-            (Phase::Running { .. }, FenceEvent::Finished(Err(why))) => {
-                self.on_failure(cx, out, &why.to_string())
-            }
-            _ => {}
+            Err(_) if until <= cx.now => self.abort(out),
+            Err(why) => self.on_failure(cx, out, &why.to_string()),
         }
     }
 

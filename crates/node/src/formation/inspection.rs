@@ -246,7 +246,7 @@ impl<H: Host> Inspection<'_, H> {
         }
         let status = match answer {
             Ok(Reply::Ok(Response::Status(status))) => *status,
-            Ok(_) | Err(CallError::NoAnswer(_)) => return Ok((id, None)),
+            Ok(_) | Err(CallError::NoAnswer(..)) => return Ok((id, None)),
             // An incompatible agent can never be a member.
             Err(error) => {
                 return Err(Refusal::new(

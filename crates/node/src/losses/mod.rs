@@ -29,7 +29,6 @@ impl Losses {
 
     pub(crate) fn on_event(&mut self, cx: &Context, out: &mut Out, event: LossEvent) {
         match event {
-            LossEvent::Answered { node, answer } => self.returned.on_answer(cx, out, &node, answer),
             LossEvent::Counted(result) => self.counting.on_counted(out, result),
             LossEvent::Kept(directories) => self.kept.on_listed(cx.now, directories),
         }

@@ -1,12 +1,12 @@
 //! C6: watches the members that were declared lost. The leader asks each of them for the commits that only it has, so
 //! the status names the loss before an operator adds the member again.
 
-use crate::{Action, Context, FollowUp, LossAction, LostMemberAnswer, Out};
+use crate::{Action, CallError, CallResult, Context, FollowUp, Inquiry, Out};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use xenon_api::{Code, Command, Request, Warning};
+use xenon_api::{Code, Command, LOST_COMMITS_TIMEOUT, Reply, Request, Response, Warning};
 use xenon_election::{GroupConfig, NodeId};
-use xenon_plan::lost_commits::GroupLoss;
+use xenon_plan::lost_commits::{GroupLoss, LostCommits};
 
 /// A message shows for this long that its sender runs. A lost member sends one every second or two until it learns of
 /// its removal.
@@ -27,6 +27,32 @@ struct LostMember {
     answer: Option<LostMemberAnswer>,
     is_asked: bool,
     next_question: Option<Instant>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum LostMemberAnswer {
+    /// The member has counted the commits that only it has.
+    Counted(LostCommits),
+    /// The member's agent runs, and cannot count them for this reason.
+    NotCounted(String),
+    /// An agent with another cluster secret, or with a refused certificate, runs there.
+    WrongSecret,
+    /// No agent of that name answers.
+    Silent,
+}
+
+impl LostMemberAnswer {
+    fn of(reply: CallResult) -> Self {
+        match reply {
+            Ok(Reply::Ok(Response::LostCommits(commits))) => Self::Counted(*commits),
+            Ok(Reply::Refused(refusal)) => Self::NotCounted(refusal.what),
+            Ok(Reply::Ok(_)) | Err(CallError::Rejected(..)) => {
+                Self::NotCounted("its agent refuses the question".to_owned())
+            }
+            Err(CallError::Distrusted(_)) => Self::WrongSecret,
+            Err(_) => Self::Silent,
+        }
+    }
 }
 
 impl LostMember {
@@ -50,7 +76,7 @@ impl ReturnWatch {
             }
             member.is_asked = true;
             let request = Request::LostCommits { cluster: config.cluster, known: known.clone() };
-            out.act(Action::Loss(Box::new(LossAction::Ask { node: node.clone(), request })));
+            out.ask_agents(Inquiry::LostCommits, vec![node.clone()], request, LOST_COMMITS_TIMEOUT);
         }
     }
 
@@ -72,8 +98,8 @@ impl ReturnWatch {
         }
     }
 
-    pub(super) fn on_answer(&mut self, cx: &Context, out: &mut Out, node: &NodeId, answer: LostMemberAnswer) {
-        let Some(what) = self.record(cx.now, node, answer) else { return };
+    pub(crate) fn on_answer(&mut self, cx: &Context, out: &mut Out, node: &NodeId, reply: CallResult) {
+        let Some(what) = self.record(cx.now, node, LostMemberAnswer::of(reply)) else { return };
         out.log_warning(what.clone());
         let follow_up = FollowUp { what, ..FollowUp::default() };
         out.act(Action::AmendReport { node: node.clone(), follow_up, back: false });
@@ -160,7 +186,6 @@ fn warning(group: Group, members: &[(&NodeId, &LostMember)]) -> Warning {
 mod tests {
     use super::*;
     use LostMemberAnswer::{Counted, Silent, WrongSecret};
-    use xenon_plan::lost_commits::LostCommits;
 
     fn ids() -> [NodeId; 2] {
         ["a:1", "b:1"].map(NodeId::new)

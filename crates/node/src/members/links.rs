@@ -1,10 +1,10 @@
 //! L7: pings the other voters' agents. Followers exchange no messages while a leader lives, so a firewall between them
 //! would otherwise show only when the election fails.
 
-use crate::{Action, Context, Out};
+use crate::{Context, Inquiry, Out};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use xenon_api::{Code, Warning};
+use xenon_api::{Code, Request, Warning};
 use xenon_election::NodeId;
 
 const PING_INTERVAL: Duration = Duration::from_secs(3);
@@ -31,7 +31,7 @@ impl Links {
             let first = Link { next: Some(cx.now + PING_INTERVAL), failures: 0 };
             let link = self.0.entry(node.clone()).or_insert(first);
             if link.next.take_if(|at| *at <= cx.now).is_some() {
-                out.act(Action::Ping { node: node.clone(), timeout: PING_TIMEOUT });
+                out.ask_agents(Inquiry::Link, vec![node.clone()], Request::Ping, PING_TIMEOUT);
             }
         }
     }

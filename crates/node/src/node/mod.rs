@@ -6,6 +6,7 @@ mod checks;
 mod components;
 mod effects;
 mod replaced;
+mod replies;
 pub(crate) mod routes;
 mod server;
 mod status;
@@ -416,10 +417,7 @@ impl Node {
                 self.step_if(event);
             }
             Input::Notice(config) => self.step(Event::Notice(config)),
-            Input::Pinged { node, answered } => self.members.links.on_pinged(self.now, &node, answered),
-            Input::VoterAnswered { node, status } => {
-                self.recovery.on_voter_answered(cx, &node, status.as_deref())
-            }
+            Input::Replies(inquiry, replies) => self.on_replies(inquiry, replies),
             Input::Woken(result) => self.server.on_woken(out, result),
             Input::Inspected(newcomers, entry) => {
                 if matches!(entry, JoinMode::FormAlone { is_in_use: true, .. }) {
@@ -471,10 +469,6 @@ impl Node {
             Input::GtidReuse(outcome) => self.on_gtid_reuse_outcome(outcome),
             Input::Compared(result) => self.recovery.comparisons.on_compared(cx, out, result),
             Input::Loss(event) => self.losses.on_event(cx, out, *event),
-            Input::PurgeAnswers(answers) => {
-                let own_hold = self.holds_binlogs();
-                self.purge.on_answers(&context!(self), &mut self.out, answers, own_hold, &mut self.archive);
-            }
             Input::Archive(event) => self.archive.on_event(out, *event),
             Input::Purged(result) => self.purge.on_purged(cx.now_ms(), out, *result),
             Input::StartupPersisted(result) => self.server.on_startup_persisted(out, result),
@@ -503,13 +497,12 @@ impl Node {
             }
             Input::StoreSummary { summary, gaps_seen } => self.store.on_summary(summary, gaps_seen),
             Input::DrillEnded(result) => self.store.on_drill_ended(out, result),
-            Input::Fence(attempt, event) => self.fencing.on_event(cx, out, attempt, event),
+            Input::Fenced(attempt, result) => self.fencing.on_finished(cx, out, attempt, result),
             Input::Hook { up, result } => self.address.on_hook(cx, out, up, result),
             Input::Address(outcome) => self.address.on_event(cx, out, *outcome),
             Input::PrimaryTasks(outcome) => self.tasks.on_outcome(cx, out, self.reports.away(), *outcome),
             Input::Throttled(outcome) => self.flow.on_throttled(self.now, outcome),
             Input::Sources { own, servers } => self.members.absent.on_sources(cx, own, servers),
-            Input::Survivors(question, answers) => self.on_survivors(question, answers),
             Input::Import(request) => self.ask_core(*request, crate::ReplyTo::Nobody),
             Input::ImportCopy(request) => self.rebuild.on_import_copy(cx, *request),
             Input::Stop => {

@@ -2,11 +2,11 @@
 
 use crate::report::follow_up::WAITING_MAX;
 use crate::report::trace::FailoverTrace;
-use crate::{Action, FollowUp};
+use crate::{Action, FollowUp, Inquiry};
 use audit::Audit;
 use std::collections::VecDeque;
-use std::time::Instant;
-use xenon_api::{CauseCode, EventCode, EventKind, Trigger};
+use std::time::{Duration, Instant};
+use xenon_api::{CauseCode, EventCode, EventKind, Request, Trigger};
 use xenon_election::NodeId;
 mod audit;
 
@@ -46,6 +46,16 @@ impl Out {
 
     pub(crate) fn act(&mut self, action: Action) {
         self.actions.push_back(action);
+    }
+
+    pub(crate) fn ask_agents(
+        &mut self,
+        inquiry: Inquiry,
+        nodes: Vec<NodeId>,
+        request: Request,
+        timeout: Duration,
+    ) {
+        self.act(Action::AskAgents { inquiry, nodes, request, timeout });
     }
 
     pub(crate) fn set_in_maintenance(&mut self, is_on: bool) {

@@ -2,13 +2,13 @@
 //! reports each result as an [`Input`](crate::Input).
 
 use crate::{
-    AddressRequest, BackupRequest, Caller, CheckRequest, DiskTarget, DonorRequest, FollowUp,
-    ForceMajorityRequest, KnownCluster, Newcomers, Op, PhaseRequest, RebuildWork, ScanScope, Snapshot,
+    AddressRequest, BackupRequest, Caller, CheckRequest, DiskTarget, DonorRequest, FollowUp, Inquiry,
+    KnownCluster, Newcomers, Op, PhaseRequest, RebuildWork, ScanScope, Snapshot,
 };
 use std::path::PathBuf;
 use std::time::Duration;
 use xenon_api::{CopyMethod, DrainId, Envelope, EventCode, EventKind, Reply, Report, Request};
-use xenon_election::{GroupConfig, NodeId, Record};
+use xenon_election::{NodeId, Record};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::{LogPaths, Search};
 
@@ -156,18 +156,15 @@ pub enum Action {
         /// The time limit.
         timeout: Duration,
     },
-    /// L7: ping another member's agent, and report [`crate::Input::Pinged`].
-    Ping {
-        /// The member.
-        node: NodeId,
-        /// The time limit.
-        timeout: Duration,
-    },
-    /// W1: ask another voter for its status, and report [`crate::Input::VoterAnswered`].
-    AskVoter {
-        /// The voter.
-        node: NodeId,
-        /// The time limit.
+    /// Send a request to other agents, and report [`crate::Input::Replies`] when all calls have ended.
+    AskAgents {
+        /// The reason for asking. It goes back with the replies.
+        inquiry: Inquiry,
+        /// The nodes that are called.
+        nodes: Vec<NodeId>,
+        /// The request.
+        request: Request,
+        /// The time limit of each call.
         timeout: Duration,
     },
     /// Set `max_connections`.
@@ -332,15 +329,6 @@ pub enum Action {
         /// The last known tasks.
         known: Option<crate::KnownTasks>,
     },
-    /// C6: ask the other members what they have, and what they know of those that may be lost.
-    AskSurvivors {
-        /// The other members.
-        others: Vec<NodeId>,
-        /// The operator's question; it goes back with the answers.
-        question: ForceMajorityRequest,
-    },
-    /// Ask the other members what they have executed.
-    PollForPurge(Box<GroupConfig>),
     /// Extend the archive of committed transactions.
     Archive(Box<super::ArchiveRound>),
     /// Purge binlogs that no member needs.

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 pub use xenon_api::SurvivorAnswer;
 use xenon_api::{FoundingFacts, PinnedSession, Refusal};
-use xenon_election::{NodeId, Term};
+use xenon_election::{GroupConfig, NodeId, Term};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::primary_tasks::{PrimaryTasks, ServerActivity};
-use xenon_plan::{HostError, SessionActivity, SqlError};
+use xenon_plan::{SessionActivity, SqlError};
 
 /// This node's view of the cluster, as input for an inspection.
 #[derive(Debug, Clone)]
@@ -85,6 +85,26 @@ pub enum SurveyOutcome {
     },
 }
 
+/// The reason for which a node asks other agents.
+#[derive(Debug, Clone)]
+pub enum Inquiry {
+    /// L7: does another voter's agent answer this one?
+    Link,
+    /// W1: does another voter hear a leader, or is its server starting?
+    VoterState,
+    /// C6: which commits does only a lost member have?
+    LostCommits,
+    /// D5: does a former leader's agent answer?
+    Fencing {
+        /// The attempt's number.
+        attempt: u64,
+    },
+    /// C6: what do the other members have, and know of those that may be lost?
+    Survivors(ForceMajorityRequest),
+    /// What have the other members of this config executed?
+    Purge(Box<GroupConfig>),
+}
+
 /// An operator's request that depends on the state of all members.
 #[derive(Debug, Clone)]
 pub struct ForceMajorityRequest {
@@ -119,16 +139,7 @@ pub struct MemberServer {
 /// A fencing task for the driver.
 #[derive(Debug, Clone)]
 pub enum FenceAction {
-    /// Ping an agent, and report [`FenceEvent::Probed`].
-    Probe {
-        /// The attempt's number.
-        attempt: u64,
-        /// The former leader.
-        node: NodeId,
-        /// The time allowed for an answer.
-        timeout: Duration,
-    },
-    /// Run the fencing commands, and report [`FenceEvent::Finished`].
+    /// Run the fencing commands, and report [`crate::Input::Fenced`].
     Run {
         /// The attempt's number.
         attempt: u64,
@@ -143,18 +154,6 @@ pub enum FenceAction {
     Extend(Instant),
     /// Kill the commands now.
     Kill,
-}
-
-/// The result of a [`FenceAction`].
-#[derive(Debug)]
-pub enum FenceEvent {
-    /// The ping has ended.
-    Probed {
-        /// The agent has answered.
-        reachable: bool,
-    },
-    /// The commands have ended, with the reason if one failed.
-    Finished(Result<(), HostError>),
 }
 
 /// The facts that decide whether a switchover can begin.

@@ -1,9 +1,9 @@
 //! The events that the driver delivers to a node.
 
 use crate::{
-    AddressEvent, BackupEvent, DiskProbe, ForceMajorityRequest, GtidReuseOutcome, HookFailure, JoinMode,
-    MissingData, Mysqld, Newcomers, OperationDone, PhaseEvent, Preflight, RewindOutcome, ScanScope,
-    StepReport, SurvivorAnswer, TailFound, TasksOutcome,
+    AddressEvent, BackupEvent, DiskProbe, GtidReuseOutcome, HookFailure, JoinMode, MissingData, Mysqld,
+    Newcomers, OperationDone, PhaseEvent, Preflight, RewindOutcome, ScanScope, StepReport, TailFound,
+    TasksOutcome,
 };
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,7 +14,6 @@ use xenon_election::NodeId;
 use xenon_gtid::Uuid;
 use xenon_plan::health::Probe;
 use xenon_plan::observation::ServerState;
-use xenon_plan::purge::PurgeAnswer;
 use xenon_plan::{
     AcknowledgingList, Classification, Committing, Connections, HostError, LockWait, LogPaths, Purged,
     ServerPaths, SqlError, ToPersist,
@@ -139,20 +138,8 @@ pub enum Input {
     },
     /// C6.31: the holder of one of this node's tokens has sent a forced config.
     Notice(Box<xenon_election::GroupConfig>),
-    /// L7: a ping of another member's agent has ended.
-    Pinged {
-        /// The member.
-        node: NodeId,
-        /// The agent has answered in time.
-        answered: bool,
-    },
-    /// W1: a question to another voter has ended.
-    VoterAnswered {
-        /// The voter.
-        node: NodeId,
-        /// The voter's status, if it has answered in time.
-        status: Option<Box<xenon_api::NodeStatus>>,
-    },
+    /// The outcome of each call of [`crate::Action::AskAgents`].
+    Replies(crate::Inquiry, BTreeMap<NodeId, crate::CallResult>),
     /// The server's connection limit and usage.
     Connections(Result<Connections, SqlError>),
     /// The number of replication threads that slept because the disk was full, and were killed.
@@ -205,8 +192,6 @@ pub enum Input {
     },
     /// The result of a search for commits that the cluster has lost.
     Loss(Box<crate::LossEvent>),
-    /// The executed GTID sets of the other members that answered.
-    PurgeAnswers(BTreeMap<String, PurgeAnswer>),
     /// The archiver reports on its round.
     Archive(Box<super::ArchiveEvent>),
     /// A round of purging binlogs has ended.
@@ -250,8 +235,8 @@ pub enum Input {
     },
     /// The report or the error of a restore drill.
     DrillEnded(Result<String, HostError>),
-    /// The fencing attempt with this number reports.
-    Fence(u64, crate::FenceEvent),
+    /// D5: the commands of the fencing attempt with this number have ended.
+    Fenced(u64, Result<(), HostError>),
     /// A hook has ended.
     Hook {
         /// The start command.
@@ -272,8 +257,6 @@ pub enum Input {
         /// Each member, with the `server_uuid` that its server replicates from.
         servers: Vec<(NodeId, Option<Uuid>)>,
     },
-    /// C6: the other members' answers after a loss of quorum.
-    Survivors(ForceMajorityRequest, BTreeMap<NodeId, SurvivorAnswer>),
     /// The client ports have no sessions left, or `client.drain` has passed.
     PortsClosed,
     /// SIGTERM or SIGINT.

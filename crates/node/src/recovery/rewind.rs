@@ -10,9 +10,9 @@ use super::{Recovery, RecoveryEffect};
 use crate::clock::millis;
 use crate::rng::Rng;
 use crate::server::history::SHUT_DOWN;
-use crate::{Action, Context, Out, Query, Rewind, RewindOutcome, TailFound};
+use crate::{Action, CallResult, Context, Out, Query, Rewind, RewindOutcome, TailFound};
 use std::time::{Duration, Instant};
-use xenon_api::{Code, Command, EventKind, NodeStatus, Warning};
+use xenon_api::{Code, Command, EventKind, Warning};
 use xenon_election::{GroupConfig, NodeId, Reserves, State};
 use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::LogPaths;
@@ -96,9 +96,9 @@ impl Recovery {
         self.crash.keeps_tail
     }
 
-    pub(crate) fn on_voter_answered(&mut self, cx: &Context, node: &NodeId, status: Option<&NodeStatus>) {
+    pub(crate) fn on_voter_answered(&mut self, cx: &Context, node: &NodeId, reply: CallResult) {
         if let Some(voters) = &mut self.crash.voters {
-            voters.on_answer(cx, node, status);
+            voters.on_answer(cx, node, reply);
         }
     }
 

@@ -1,10 +1,11 @@
 //! W1: a crashed primary that hears no leader asks the other voters for their status. Their silence says nothing, because an
 //! agent whose server is starting sends no messages.
 
-use crate::{Action, Context, Out};
+use crate::host::status_in;
+use crate::{CallResult, Context, Inquiry, Out};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use xenon_api::NodeStatus;
+use xenon_api::{NodeStatus, Request};
 use xenon_election::{GroupConfig, NodeId};
 use xenon_plan::rewind::{Outlook, VoterState};
 
@@ -29,17 +30,17 @@ impl Voters {
             let first = Voter { next: Some(cx.now + INTERVAL), state: VoterState::Silent };
             let voter = self.0.entry(node.clone()).or_insert(first);
             if voter.next.take_if(|at| *at <= cx.now).is_some() {
-                out.act(Action::AskVoter { node: node.clone(), timeout: TIMEOUT });
+                out.ask_agents(Inquiry::VoterState, vec![node.clone()], Request::Status, TIMEOUT);
             }
             states.push(voter.state);
         }
         Outlook::of(&states, config.majority())
     }
 
-    pub(super) fn on_answer(&mut self, cx: &Context, node: &NodeId, status: Option<&NodeStatus>) {
+    pub(super) fn on_answer(&mut self, cx: &Context, node: &NodeId, reply: CallResult) {
         let Some(voter) = self.0.get_mut(node) else { return };
         voter.next = Some(cx.now + INTERVAL);
-        voter.state = status.map_or(VoterState::Silent, |status| state_of(cx, status));
+        voter.state = status_in(reply).map_or(VoterState::Silent, |status| state_of(cx, &status));
     }
 }
 

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::sync::watch;
-use xenon_api::{EventKind, Request};
-use xenon_node::{FenceAction, FenceEvent, HookFailure, Input, MemberServer};
+use xenon_api::EventKind;
+use xenon_node::{FenceAction, HookFailure, Input, MemberServer};
 use xenon_plan::HostError;
 
 /// Each input line is the number of seconds to wait for the next line. The watchdog kills its process group when a line
@@ -28,17 +28,11 @@ pub(crate) struct Fencer {
 impl Fencer {
     pub(crate) fn carry_out(&mut self, context: Arc<Context>, action: FenceAction) {
         match action {
-            FenceAction::Probe { attempt, node, timeout } => {
-                tokio::spawn(async move {
-                    let reachable = context.ask(&node, Request::Ping, timeout).await.is_ok();
-                    context.report(Input::Fence(attempt, FenceEvent::Probed { reachable })).await;
-                });
-            }
             FenceAction::Run { attempt, target, term, until } => {
                 let lease = self.lease.insert(watch::Sender::new(until)).subscribe();
                 tokio::spawn(async move {
                     let result = fence(&context, &target, term, lease).await;
-                    context.report(Input::Fence(attempt, FenceEvent::Finished(result))).await;
+                    context.report(Input::Fenced(attempt, result)).await;
                 });
             }
             FenceAction::Extend(until) => {

@@ -6,7 +6,7 @@
 mod request;
 mod term;
 
-pub(crate) use request::{Decision, SurvivorsEffect, ask_survivors, on_survivors};
+pub(crate) use request::{Decision, SurvivorsEffect, ask_survivors, on_survivors, survivor_answer};
 
 use crate::Context;
 use crate::clock::millis;

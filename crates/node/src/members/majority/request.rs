@@ -1,7 +1,11 @@
 //! C6, G4, G5: checks an operator's request against the answers of all members.
 
 use super::{names, term};
-use crate::{Action, Context, ForceMajorityRequest, Out, SurvivorAnswer, SurvivorsPurpose};
+use crate::host::STATUS_TIMEOUT;
+use crate::{
+    Action, CallError, CallResult, Context, ForceMajorityRequest, Inquiry, Out, SurvivorAnswer,
+    SurvivorsPurpose,
+};
 use std::collections::BTreeMap;
 use xenon_api::{
     Choice, MajorityPlan, MemberReplies, PromotionPlan, Refusal, Reply, Request, Response, SurvivorFacts,
@@ -36,7 +40,17 @@ pub(crate) fn ask_survivors(cx: &Context, out: &mut Out, question: ForceMajority
         return out.answer(question.caller, Reply::Refused(config.unknown_site(site).into()));
     }
     let others = config.members.keys().filter(|id| *id != cx.core.id()).cloned().collect();
-    out.act(Action::AskSurvivors { others, question });
+    out.ask_agents(Inquiry::Survivors(question), others, Request::SurvivorFacts, STATUS_TIMEOUT);
+}
+
+pub(crate) fn survivor_answer(reply: CallResult) -> SurvivorAnswer {
+    match reply {
+        Ok(Reply::Ok(Response::Survivor(facts))) => SurvivorAnswer::Facts(facts),
+        Ok(_) | Err(CallError::Rejected(_, 400)) => SurvivorAnswer::Unsupported,
+        Err(CallError::NoAnswer(_, cause)) => SurvivorAnswer::Unreachable(cause),
+        Err(CallError::Distrusted(_)) => SurvivorAnswer::WrongSecret,
+        Err(error) => SurvivorAnswer::Unreachable(error.to_string()),
+    }
 }
 
 /// Decides on a request. `own` has this node's facts.
