@@ -168,6 +168,7 @@ fn decode(sets: Vec<Rows>) -> Result<ServerState, SqlError> {
         unchecked_xa: Default::default(),
         logs_statements: column(19) == "STATEMENT",
         skipped_errors: skipped_errors(&column(17), &column(18)),
+        is_idempotent: column(18).eq_ignore_ascii_case("IDEMPOTENT"),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
         binlog_file,
         binlog_position,

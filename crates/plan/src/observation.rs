@@ -78,6 +78,8 @@ pub struct ServerState {
     pub unlogged: String,
     /// The settings that make the applier skip errors, as `name=value`; empty if none.
     pub skipped_errors: String,
+    /// `@@replica_exec_mode` is IDEMPOTENT.
+    pub is_idempotent: bool,
     /// `@@binlog_format` is STATEMENT.
     pub logs_statements: bool,
     /// MariaDB: InnoDB cannot read `mysql.gtid_slave_pos`, so the server cannot replicate.
@@ -132,11 +134,6 @@ impl ServerState {
             Some(replication) => self.executed.union(&replication.retrieved),
             None => self.executed.clone(),
         }
-    }
-
-    /// Returns whether `replica_exec_mode` is `IDEMPOTENT`.
-    pub fn is_idempotent(&self) -> bool {
-        self.skipped_errors.ends_with("IDEMPOTENT")
     }
 
     /// Returns the received transactions that are not applied yet.

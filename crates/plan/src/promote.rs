@@ -306,7 +306,7 @@ fn before_the_marker(term: u64, server: &ServerState, seen: &Seen, plan: &mut Pl
     let Some(replication) = &server.replication else { return true };
     let receiving = replication.receiver != ReceiverState::Stopped;
     // A repair is complete only when the applier is strict again.
-    let unapplied = !server.unapplied().is_empty() || seen.may_repair_data && server.is_idempotent();
+    let unapplied = !server.unapplied().is_empty() || seen.may_repair_data && server.is_idempotent;
     if !receiving && !unapplied && !replication.applier_running {
         return true;
     }

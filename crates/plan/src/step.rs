@@ -237,16 +237,19 @@ impl fmt::Display for Step {
     }
 }
 
+/// The longest GTID set that a message spells out, in bytes.
+const BRIEF_MAX: usize = 120;
+
 /// Formats a GTID set for a message, or only its size if it is long.
 pub fn brief(set: &GtidSet) -> String {
     let text = set.to_string();
-    if text.len() <= 120 { text } else { format!("{} transactions", set.counted()) }
+    if text.len() <= BRIEF_MAX { text } else { format!("{} transactions", set.counted()) }
 }
 
 /// Like [`brief`], but always a noun phrase: `the transactions …:1-5`, `121 transactions`.
 pub fn named(set: &GtidSet) -> String {
-    let text = brief(set);
-    if text.ends_with("transactions") { text } else { format!("the transactions {text}") }
+    let text = set.to_string();
+    if text.len() <= BRIEF_MAX { format!("the transactions {text}") } else { brief(set) }
 }
 
 /// A step and the sentence that says why it is taken.

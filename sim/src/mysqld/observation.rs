@@ -63,6 +63,7 @@ impl World {
             unchecked_xa: Default::default(),
             skipped_errors: if self.nodes[at].skips_errors { "replica_exec_mode=IDEMPOTENT" } else { "" }
                 .to_owned(),
+            is_idempotent: self.nodes[at].skips_errors,
             binlog_file: "binlog.000001".to_owned(),
             binlog_position: server.binlog.len() as u64,
             ..ServerState::default()

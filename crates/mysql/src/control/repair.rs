@@ -89,7 +89,7 @@ impl Control {
         let until = until(STATEMENT_TIMEOUT);
         if !self.dialect()?.is_mariadb() {
             self.link()?.run(WHAT, "SET GLOBAL super_read_only = 1", until).await?;
-        } else if state.is_idempotent() {
+        } else if state.is_idempotent {
             self.mariadb_log_skipped(WHAT, until).await?;
         }
         self.set_exec_mode("STRICT").await

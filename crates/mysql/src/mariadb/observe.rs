@@ -123,6 +123,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
         unchecked_xa: Default::default(),
         logs_statements: column(19) == "STATEMENT",
         skipped_errors: skipped_errors(&column(14), &column(15)),
+        is_idempotent: column(15).eq_ignore_ascii_case("IDEMPOTENT"),
         connections: status.get("threads_connected").and_then(|count| count.parse().ok()),
         binlog_file: status.get("binlog_snapshot_file").cloned().unwrap_or_default(),
         binlog_position: status.get("binlog_snapshot_position").and_then(|at| at.parse().ok()).unwrap_or(0),

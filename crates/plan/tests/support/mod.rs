@@ -89,6 +89,7 @@ pub(crate) fn fresh_server() -> ServerState {
         unchecked_xa: Default::default(),
         logs_statements: false,
         skipped_errors: String::new(),
+        is_idempotent: false,
         connections: None,
         binlog_file: "binlog.000001".to_owned(),
         binlog_position: 4,
