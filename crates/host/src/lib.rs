@@ -1,5 +1,7 @@
-//! Linux helpers that several crates share: durable file changes, and facts about this host. Every function blocks.
+//! Linux helpers that several crates share: durable file changes, child processes, and facts about this host. Every
+//! function blocks, unless it is `async`.
 
+mod child;
 mod environment;
 mod file;
 mod memory;
@@ -8,6 +10,7 @@ mod proc;
 mod stat;
 pub mod units;
 
+pub use child::{output_within, pid_of, wait_within};
 pub use environment::{config_overrides, hide_config_overrides};
 pub use file::{AtomicWrite, disk_bytes, remove_if_exists, replace_file, set_owner, sync_dir};
 pub use memory::{Memory, memory, prefer_for_oom_kill};

@@ -2,13 +2,12 @@
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
 use xenon_dialect::{Dialect, without_credentials};
 
 use crate::MysqldOptions;
-use crate::process::program::path_option;
+use crate::process::program::{path_option, server_command};
 
 /// Every run of `mariadb-upgrade` rewrites this table's definition. The tool's own record is no evidence: it also writes that
 /// after a run whose statements `read_only` has refused (seen on 11.8).
@@ -65,13 +64,11 @@ pub async fn upgrade_system_tables(
     let marker = options.meta_dir.join(UNFINISHED);
     let written = marker.clone();
     tokio::task::spawn_blocking(move || xenon_host::replace_file(&written, b"", None)).await??;
-    let mut command = tokio::process::Command::new(&program);
+    let mut command = tokio::process::Command::from(server_command(&program));
     command.args(["--no-defaults", "--force", "--skip-ssl", "--protocol=socket"]);
     command.arg(format!("--user={user}")).arg(path_option("--socket=", socket));
-    command.env("MYSQL_PWD", password).env("TMPDIR", &options.meta_dir).env_remove("NOTIFY_SOCKET");
-    xenon_host::hide_config_overrides(command.as_std_mut());
-    command.stdin(Stdio::null()).kill_on_drop(true);
-    let output = tokio::time::timeout(UPGRADE_TIMEOUT, command.output()).await?;
+    command.env("MYSQL_PWD", password).env("TMPDIR", &options.meta_dir);
+    let output = xenon_host::output_within(&mut command, UPGRADE_TIMEOUT).await;
     let output =
         output.map_err(|error| io::Error::other(format!("cannot run {}: {error}", program.display())))?;
     let printed = [output.stderr, output.stdout].concat();

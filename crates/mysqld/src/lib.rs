@@ -51,7 +51,7 @@ pub use process::mysql57::renew_server_id;
 pub use process::offline::{MARIADB_OFFLINE_PREFIX, START_OFFLINE};
 pub use process::output::ServerOutput;
 pub use process::own_directories::own_directories;
-pub use process::program::{NOT_INHERITED, built_in_options, path_option, program_dialect, spawn};
+pub use process::program::{built_in_options, path_option, program_dialect, server_command, spawn};
 pub use process::space_wait::sleeps_for_disk_space;
 pub use process::start::{holds_data, holds_databases, run_as_user};
 pub use process::watch::{DetectedBy, DetectedExit, Mysqld};

@@ -15,7 +15,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 use xenon_dialect::Flavor;
 
 /// The redo log size during and after initialization. With a smaller log, initialization waits for checkpoints.
@@ -161,25 +161,15 @@ fn initialize(base: &Installation, clients: &str, dir: &Path) -> Result<()> {
     }
     let log = dir.join("initialize.log");
     let output_text = File::create(&log).with_context(|| format!("cannot write {}", log.display()))?;
-    let mut child = command
+    let child = command
         .arg(mode)
         .stdout(output_text.try_clone()?)
         .stderr(output_text)
         .spawn()
         .with_context(|| format!("cannot run {}", base.mysqld.display()))?;
     let program = base.flavor.program();
-    let until = Instant::now() + INITIALIZE_TIMEOUT;
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
-        }
-        if Instant::now() > until {
-            child.kill()?;
-            child.wait()?;
-            bail!("{program} {mode} did not end within {} s", INITIALIZE_TIMEOUT.as_secs());
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    };
+    let status =
+        xenon_host::wait_within(child, INITIALIZE_TIMEOUT).with_context(|| format!("{program} {mode}"))?;
     if !status.success() {
         let output_text = fs::read_to_string(&log).unwrap_or_default();
         let last: Vec<&str> = output_text.lines().rev().take(8).collect();

@@ -1,6 +1,6 @@
 //! `doctor`: checks that the configured commands could start. It runs none of them, because one may power off a host.
 
-use std::process::Stdio;
+use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::process::Command;
 use xenon_api::Level;
@@ -74,10 +74,11 @@ fn first_program(line: &str) -> Option<&str> {
 }
 
 async fn bash_succeeds(arguments: &[&str]) -> Result<bool, Problem> {
-    let mut bash = Command::new("bash");
-    bash.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-    let status = tokio::time::timeout(BASH_TIMEOUT, bash.status()).await.map_err(|_| Problem::Timeout)?;
-    Ok(status.map_err(Problem::NoBash)?.success())
+    match xenon_host::output_within(Command::new("bash").args(arguments), BASH_TIMEOUT).await {
+        Ok(output) => Ok(output.status.success()),
+        Err(error) if error.kind() == ErrorKind::TimedOut => Err(Problem::Timeout),
+        Err(error) => Err(Problem::NoBash(error)),
+    }
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 //! client's host name before it answers.
 
 use futures_util::StreamExt;
+use std::io::ErrorKind;
 use std::net::IpAddr;
-use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::Command;
 use xenon_api::Level;
@@ -51,7 +51,7 @@ pub(super) async fn check(settings: &ServerSettings, hosts: &[IpAddr], found: &m
 async fn is_slow(host: IpAddr) -> bool {
     let mut command = Command::new("getent");
     command.args(["hosts", &host.to_string()]);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
+    let output = xenon_host::output_within(&mut command, SLOW_TIMEOUT).await;
     // Only a timeout matters. An address without a name is normal and fails quickly.
-    tokio::time::timeout(SLOW_TIMEOUT, command.status()).await.is_err()
+    output.is_err_and(|error| error.kind() == ErrorKind::TimedOut)
 }

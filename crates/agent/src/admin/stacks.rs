@@ -233,7 +233,7 @@ async fn run(tool: StackTool, path: &Path, pid: i32, bound: Duration) -> Result<
         .kill_on_drop(true)
         .spawn()
         .map_err(|error| error.to_string())?;
-    let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(rustix::process::Pid::from_raw);
+    let group = xenon_host::pid_of(&child);
     let mut output = Vec::new();
     let stdout = child.stdout.take();
     let ended = tokio::time::timeout(bound, async {

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use tokio::process::Command;
-use xenon_mysqld::{Defaults, NOT_INHERITED};
+use xenon_mysqld::{Defaults, server_command};
 
 use super::arguments::prepare;
 use super::too_slow;
@@ -48,13 +48,9 @@ pub(super) async fn create(
             .map_err(|error| CopyError::io("cannot write", &path, error))
     })
     .await?;
-    let mut command = Command::new(program);
+    let mut command = Command::from(server_command(program));
     command.args(prepare(options, data, more).await?.arguments).arg("--bootstrap");
     command.stdin(input).stdout(Stdio::null()).kill_on_drop(true);
-    xenon_host::hide_config_overrides(command.as_std_mut());
-    for name in NOT_INHERITED {
-        command.env_remove(name);
-    }
     let output =
         tokio::time::timeout(deadline, command.output()).await.map_err(|_| too_slow(WHAT, deadline))?;
     let output = output.map_err(|error| CopyError::io("cannot run", program, error))?;

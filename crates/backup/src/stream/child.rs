@@ -91,7 +91,7 @@ impl ToolProcess {
         command.stdin(stdin).stdout(stdout).stderr(Stdio::piped()).process_group(0).kill_on_drop(true);
         let run = |source| StreamError::Run { program: program.to_owned(), source };
         let mut child = command.spawn().map_err(run)?;
-        let group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+        let group = xenon_host::pid_of(&child);
         if let Some(pid) = group {
             crate::memory::make_expendable(pid.as_raw_pid());
             raise_open_files_limit(pid);

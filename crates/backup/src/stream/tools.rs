@@ -174,9 +174,8 @@ async fn capture_output(program: &Path, arguments: &[&str]) -> Result<String, To
 /// Checks for `--pdeathsig`, which busybox lacks.
 async fn supports_pdeathsig(setpriv: &Path) -> bool {
     let mut command = Command::new(setpriv);
-    command.args(["--pdeathsig", "KILL", "--", "true"]).kill_on_drop(true);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    matches!(timeout(QUERY_TIMEOUT, command.status()).await, Ok(Ok(status)) if status.success())
+    command.args(["--pdeathsig", "KILL", "--", "true"]);
+    xenon_host::output_within(&mut command, QUERY_TIMEOUT).await.is_ok_and(|output| output.status.success())
 }
 
 /// `xtrabackup version 8.4.0-1 based on MySQL server 8.4.0 …`, `mariadb-backup based on MariaDB server 10.11.19-MariaDB …`.

@@ -5,15 +5,12 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
 
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use crate::process::program::{NOT_INHERITED, PROGRAM_TIMEOUT, path_option};
+use crate::process::program::{PROGRAM_TIMEOUT, path_option, server_command};
 
 pub(crate) const PRINT_DEFAULTS: &str = "--print-defaults";
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const OUTPUT_BYTES_MAX: u64 = 16 << 20;
 const MESSAGE_LINES_MAX: usize = 4;
 
@@ -24,15 +21,12 @@ pub(crate) fn run(program: &Path, file: &Path, selectors: &[&str]) -> io::Result
     // The server's message would not say why the file is inaccessible.
     rustix::fs::access(file, rustix::fs::Access::READ_OK)?;
     let (stdout, stderr) = (memory_file()?, memory_file()?);
-    let mut command = Command::new(program);
+    let mut command = server_command(program);
     command.arg(path_option("--defaults-file=", file)).args(selectors).arg(PRINT_DEFAULTS);
-    command.stdin(Stdio::null()).stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
-    for name in NOT_INHERITED {
-        command.env_remove(name);
-    }
+    command.stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
     let failed =
         |kind, why: String| io::Error::new(kind, format!("{} {PRINT_DEFAULTS}: {why}", program.display()));
-    let status = command.spawn().and_then(|child| wait(child, PROGRAM_TIMEOUT));
+    let status = command.spawn().and_then(|child| xenon_host::wait_within(child, PROGRAM_TIMEOUT));
     let status = status.map_err(|error| failed(error.kind(), error.to_string()))?;
     let stderr = content(stderr)?;
     let message =
@@ -59,22 +53,6 @@ fn content(mut file: File) -> io::Result<Vec<u8>> {
     file.rewind()?;
     file.read_to_end(&mut bytes)?;
     Ok(bytes)
-}
-
-fn wait(mut child: Child, timeout: Duration) -> io::Result<ExitStatus> {
-    let until = Instant::now() + timeout;
-    loop {
-        if let Some(status) = child.try_wait()? {
-            return Ok(status);
-        }
-        if Instant::now() >= until {
-            child.kill()?;
-            // A process that waits for a stalled disk does not exit at once.
-            std::thread::Builder::new().spawn(move || child.wait())?;
-            return Err(io::Error::new(ErrorKind::TimedOut, format!("no answer within {timeout:?}")));
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
 }
 
 /// The output is a heading, then each option followed by a space, then a newline. Values are not quoted, so a word
@@ -104,12 +82,6 @@ fn after_last_heading(word: &[u8]) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn gives_up_on_a_program_that_hangs() {
-        let child = Command::new("sleep").arg("600").spawn().expect("sleep");
-        assert_eq!(wait(child, POLL_INTERVAL).expect_err("a timeout").kind(), ErrorKind::TimedOut);
-    }
 
     #[test]
     fn skips_the_output_of_a_wrapper_script() {

@@ -2,13 +2,12 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::process::Stdio;
 
 use xenon_dialect::{Dialect, without_credentials};
 
 use super::{Defaults, name_and_value, print_defaults};
 use crate::MysqldOptions;
-use crate::process::program::{PROGRAM_TIMEOUT, path_option};
+use crate::process::program::{PROGRAM_TIMEOUT, path_option, server_command};
 
 /// These options would let the check touch the running server's files.
 const LEFT_OUT: [&str; 7] =
@@ -30,9 +29,9 @@ pub async fn rejected_option(
     let dir = tokio::task::spawn_blocking(move || write_options(&owned, &plugins)).await??;
     let files: [OsString; 2] =
         [path_option("--defaults-file=", &dir.path().join("my.cnf")), path_option("--datadir=", dir.path())];
-    let mut command = tokio::process::Command::new(&options.mysqld);
-    command.args(files).args(check).stdin(Stdio::null()).env_remove("NOTIFY_SOCKET").kill_on_drop(true);
-    let output = tokio::time::timeout(PROGRAM_TIMEOUT, command.output()).await??;
+    let mut command = tokio::process::Command::from(server_command(&options.mysqld));
+    command.args(files).args(check);
+    let output = xenon_host::output_within(&mut command, PROGRAM_TIMEOUT).await?;
     let log = String::from_utf8_lossy(&output.stderr);
     // MariaDB exits with 0 after it has rejected an option of a built-in plugin, such as InnoDB.
     if output.status.success() && !log.contains("[ERROR] Parsing options for plugin") {

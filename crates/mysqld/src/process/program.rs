@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use rustix::process::Pid;
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 use xenon_dialect::Dialect;
@@ -22,7 +21,7 @@ use crate::options::mysqld_safe::SafeSection;
 pub(crate) const PROGRAM_TIMEOUT: Duration = Duration::from_secs(10);
 /// Environment variables that would make mysqld assume a monitoring parent, notify systemd on the agent's behalf, or
 /// read other option files.
-pub const NOT_INHERITED: [&str; 10] = [
+const NOT_INHERITED: [&str; 10] = [
     "MYSQLD_PARENT_PID",
     "NOTIFY_SOCKET",
     "LISTEN_PID",
@@ -38,6 +37,17 @@ pub const NOT_INHERITED: [&str; 10] = [
 /// an unresponsive name server delays a failover by ten seconds (seen on 9.7.4).
 const RESOLVER_OPTIONS: (&str, &str) = ("RES_OPTIONS", "timeout:1 attempts:2");
 
+/// Returns the command for one of the server's programs, with no input and a clean environment.
+pub fn server_command(program: &Path) -> std::process::Command {
+    let mut command = std::process::Command::new(program);
+    command.stdin(Stdio::null());
+    for name in NOT_INHERITED {
+        command.env_remove(name);
+    }
+    xenon_host::hide_config_overrides(&mut command);
+    command
+}
+
 /// Spawns the program. A task on the current runtime reaps it.
 pub fn spawn(
     program: &Path,
@@ -48,19 +58,14 @@ pub fn spawn(
     safe: &SafeSection,
 ) -> Result<Mysqld, StartError> {
     let program_error = |source| StartError::Program { program: program.to_owned(), source };
-    let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0).kill_on_drop(false);
-    NOT_INHERITED.iter().for_each(|name| {
-        command.env_remove(name);
-    });
-    xenon_host::hide_config_overrides(command.as_std_mut());
+    let mut command = Command::from(server_command(program));
+    command.args(arguments).stdout(out).stderr(err).process_group(0).kill_on_drop(false);
     if std::env::var_os(RESOLVER_OPTIONS.0).is_none() {
         command.env(RESOLVER_OPTIONS.0, RESOLVER_OPTIONS.1);
     }
     command.envs(safe.environment());
     let child = without_capabilities(move || command.spawn()).map_err(program_error)?;
-    let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-    let Some(pid) = pid else {
+    let Some(pid) = xenon_host::pid_of(&child) else {
         return Err(program_error(io::Error::other("it exited immediately")));
     };
     // Open the pidfd before reaping begins, so that the PID cannot have been reused.
@@ -119,18 +124,9 @@ pub async fn built_in_options(program: &Path) -> Result<BTreeMap<String, String>
 /// Runs the program and returns its standard output. Empty output is an error.
 async fn program_output(program: &Path, arguments: &[&str]) -> Result<String, StartError> {
     let program_error = |source| StartError::Program { program: program.to_owned(), source };
-    let mut command = Command::new(program);
-    for name in NOT_INHERITED {
-        command.env_remove(name);
-    }
-    let asked = command.args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = match tokio::time::timeout(PROGRAM_TIMEOUT, asked).await {
-        Ok(output) => output.map_err(program_error)?,
-        Err(_) => {
-            let what = format!("{} does not answer", arguments.join(" "));
-            return Err(program_error(io::Error::new(io::ErrorKind::TimedOut, what)));
-        }
-    };
+    let mut command = Command::from(server_command(program));
+    command.args(arguments);
+    let output = xenon_host::output_within(&mut command, PROGRAM_TIMEOUT).await.map_err(program_error)?;
     let text = String::from_utf8_lossy(&output.stdout);
     if text.trim().is_empty() {
         let message_text = String::from_utf8_lossy(&output.stderr);

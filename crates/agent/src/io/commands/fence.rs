@@ -1,6 +1,6 @@
 //! Runs the fencing commands under a watchdog that kills them when this node's lease ends.
 
-use super::shell::{ShellCommand, pid_of};
+use super::shell::ShellCommand;
 use super::{host_of, mha};
 use crate::io::Context;
 use std::process::Stdio;
@@ -111,7 +111,7 @@ async fn run_within_lease(
         .process_group(0)
         .spawn()
         .map_err(|error| HookFailure::NotDone(format!("bash cannot be run: {error}")))?;
-    let command = ShellCommand { group: pid_of(&watchdog), ..command };
+    let command = ShellCommand { group: xenon_host::pid_of(&watchdog), ..command };
     let mut pipe = watchdog.stdin.take().ok_or_else(expired)?;
     let extend = async {
         while let Some(left) = seconds_left(&lease) {

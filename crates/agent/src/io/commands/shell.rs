@@ -54,7 +54,7 @@ impl ShellCommand {
             Ok(child) => child,
             Err(error) => return Some(Err(HookFailure::NotDone(format!("bash cannot be run: {error}")))),
         };
-        let group = self.group.or_else(|| pid_of(&child));
+        let group = self.group.or_else(|| xenon_host::pid_of(&child));
         let mut ended = std::pin::pin!(self.communicate(&mut child));
         let result = tokio::select! {
             result = &mut ended => return Some(result),
@@ -118,10 +118,6 @@ impl ShellCommand {
             Err(error) => Err(HookFailure::NotDone(format!("{error}: {text}"))),
         }
     }
-}
-
-pub(super) fn pid_of(child: &Child) -> Option<Pid> {
-    Pid::from_raw(child.id()?.try_into().ok()?)
 }
 
 /// The beginning of a command's output on one pipe.

@@ -6,7 +6,6 @@ use anyhow::{Context, Result, ensure};
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 /// The slowest command stops a server, for which its unit allows 900 s.
@@ -22,11 +21,8 @@ const SERVER_UNITS: [&str; 5] =
 pub(super) async fn run(program: &str, arguments: &[&str]) -> Result<String> {
     let line = format!("{program} {}", arguments.join(" "));
     let mut command = tokio::process::Command::new(program);
-    let output = command.args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
-    let output = tokio::time::timeout(COMMAND_TIMEOUT, output)
-        .await
-        .with_context(|| format!("{line} did not finish"))?
-        .with_context(|| format!("cannot run {program}"))?;
+    let output = xenon_host::output_within(command.args(arguments), COMMAND_TIMEOUT).await;
+    let output = output.with_context(|| format!("cannot run {line}"))?;
     ensure!(output.status.success(), "{line} failed: {}", String::from_utf8_lossy(&output.stderr).trim());
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
