@@ -15,6 +15,7 @@ mod options;
 mod process;
 mod quarantine;
 mod rewind;
+mod system_tables;
 mod table_files;
 
 pub use changed_tables::{Table, tables_changed_by};
@@ -63,4 +64,5 @@ pub use quarantine::{
 };
 pub use rewind::identity::{rename_server, save_server_id};
 pub use rewind::{REWIND_STEPS, Rewind, RewindError, start_options};
+pub use system_tables::{HelpTables, system_table_statements};
 pub use table_files::sync_table_files;

@@ -14,9 +14,9 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 use xenon_dialect::Flavor;
+use xenon_mysqld::{HelpTables, path_option, server_command, system_table_statements};
 
 /// The redo log size during and after initialization. With a smaller log, initialization waits for checkpoints.
 pub const REDO_CAPACITY: &str = "32M";
@@ -28,14 +28,6 @@ const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(180);
 const ABANDONED_AGE: Duration = Duration::from_secs(900);
 /// Chunk size in bytes for detecting holes in a sparse copy.
 const CHUNK_BYTES: usize = 64 << 10;
-/// The scripts that create MariaDB's system tables, in order.
-const SYSTEM_TABLES: [&str; 5] = [
-    "mysql_system_tables.sql",
-    "mysql_performance_tables.sql",
-    "mysql_system_tables_data.sql",
-    "maria_add_gis_sp_bootstrap.sql",
-    "mysql_sys_schema.sql",
-];
 
 /// A directory with fresh data of one server version.
 #[derive(Debug, Clone)]
@@ -130,11 +122,11 @@ fn initialize(base: &Installation, clients: &str, dir: &Path) -> Result<()> {
     let logins = Logins { admin: account("root"), app: account("app") };
     let (init, data) = (dir.join("init.sql"), dir.join("data"));
     let accounts = init_statements(base.flavor, &logins, clients);
-    let mut command = Command::new(&base.mysqld);
+    let mut command = server_command(&base.mysqld);
     command
         .arg("--no-defaults")
-        .arg(with_path("--basedir=", &base.dir))
-        .arg(with_path("--datadir=", &data))
+        .arg(path_option("--basedir=", &base.dir))
+        .arg(path_option("--datadir=", &data))
         .args(own_tmpdir(dir).map(|option| format!("--{option}")))
         .arg("--innodb-buffer-pool-size=64M")
         // An interrupted initialization is repeated, so its commits need not be durable.
@@ -143,14 +135,15 @@ fn initialize(base: &Installation, clients: &str, dir: &Path) -> Result<()> {
         Flavor::MySql => {
             write_private(&init, &accounts)?;
             command
-                .arg(with_path("--init-file=", &init))
+                .arg(path_option("--init-file=", &init))
                 .arg("--disable-log-bin")
-                .arg(format!("--loose-innodb-redo-log-capacity={REDO_CAPACITY}"))
-                .stdin(Stdio::null());
+                .arg(format!("--loose-innodb-redo-log-capacity={REDO_CAPACITY}"));
             "--initialize-insecure"
         }
         Flavor::MariaDb => {
-            write_private(&init, &(system_tables(&base.dir)? + &accounts))?;
+            let tables = system_table_statements(std::slice::from_ref(&base.dir), HelpTables::Empty)
+                .with_context(|| format!("{} lacks files of the server's package", base.dir.display()))?;
+            write_private(&init, &(String::from_utf8(tables)? + &accounts))?;
             create_private_dir(&data)?;
             command.arg(format!("--innodb-log-file-size={REDO_CAPACITY}")).stdin(File::open(&init)?);
             "--bootstrap"
@@ -182,46 +175,14 @@ fn initialize(base: &Installation, clients: &str, dir: &Path) -> Result<()> {
     write_private(&dir.join("logins.json"), &serde_json::to_string(&logins)?)
 }
 
-/// Reads MariaDB's bootstrap scripts, whose paths depend on the version and the package.
-fn system_tables(base: &Path) -> Result<String> {
-    let dirs = ["share/mysql", "share/mariadb", "share"].map(|dir| base.join(dir));
-    let mut statements = "CREATE DATABASE mysql;\nUSE mysql;\n".to_owned();
-    for name in SYSTEM_TABLES {
-        let names = [name.to_owned(), name.replacen("mysql_", "mariadb_", 1)];
-        let file = dirs
-            .iter()
-            .flat_map(|dir| names.each_ref().map(|name| dir.join(name)))
-            .find(|file| file.is_file())
-            .ok_or_else(|| {
-                anyhow!(
-                    "{name} is not in {}; the package of the server has it, that of the client does not",
-                    base.join("share").display()
-                )
-            })?;
-        statements +=
-            &fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        statements.push('\n');
-    }
-    Ok(statements)
-}
-
-fn with_path(option: &str, path: &Path) -> std::ffi::OsString {
-    let mut argument = std::ffi::OsString::from(option);
-    argument.push(path);
-    argument
-}
-
 /// Returns the account statements, one per line as an init file requires.
 fn init_statements(flavor: Flavor, logins: &Logins, clients: &str) -> String {
     let Logins { admin, app } = logins;
     let local_root = match flavor {
         Flavor::MySql => format!("ALTER USER 'root'@'localhost' IDENTIFIED BY '{}';\n", admin.password),
-        // MariaDB starts with a passwordless root for each host name. Keep only root@localhost, and allow socket
-        // authentication as distribution packages do.
+        // Distribution packages also allow socket authentication.
         Flavor::MariaDb => format!(
-            "DELETE FROM mysql.global_priv WHERE User = 'root' AND Host <> 'localhost';\n\
-             DELETE FROM mysql.proxies_priv WHERE Host <> 'localhost';\n\
-             FLUSH PRIVILEGES;\n\
+            "FLUSH PRIVILEGES;\n\
              ALTER USER 'root'@'localhost' IDENTIFIED VIA mysql_native_password USING PASSWORD('{}') OR unix_socket;\n",
             admin.password
         ),

@@ -1,12 +1,12 @@
 //! Creates MariaDB's system tables. `mariadb-install-db` is not used, because it needs a shell.
 
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use tokio::process::Command;
-use xenon_mysqld::{Defaults, server_command};
+use xenon_mysqld::{Defaults, HelpTables, server_command, system_table_statements};
 
 use super::arguments::prepare;
 use super::too_slow;
@@ -14,20 +14,6 @@ use crate::task::blocking;
 use crate::{CopyError, ScratchOptions};
 
 const WHAT: &str = "creating MariaDB's system tables";
-/// The server's scripts in order, and whether each is required. Newer versions replace `mysql_` with `mariadb_`.
-const SCRIPTS: [(&str, bool); 6] = [
-    ("mysql_system_tables.sql", true),
-    ("mysql_performance_tables.sql", true),
-    ("mysql_system_tables_data.sql", true),
-    ("fill_help_tables.sql", false),
-    ("maria_add_gis_sp_bootstrap.sql", false),
-    ("mysql_sys_schema.sql", false),
-];
-const SCRIPT_DIRS: [&str; 3] = ["share/mariadb", "share/mysql", "share"];
-const PROLOGUE: &str = "CREATE DATABASE mysql;\nUSE mysql;\n";
-/// The scripts create a root account without a password for every name of this host.
-const EPILOGUE: &str = "DELETE FROM mysql.global_priv WHERE Host <> 'localhost';\n\
-     DELETE FROM mysql.proxies_priv WHERE Host <> 'localhost';\n";
 const ERROR_LINES_MAX: usize = 5;
 
 /// Runs the scripts on the empty directory `data`. Dropping the future kills the server.
@@ -40,10 +26,12 @@ pub(super) async fn create(
 ) -> Result<(), CopyError> {
     let (program, work) = (&options.mysqld.mysqld, options.work.path());
     let bases = defaults.path("basedir").into_iter().chain(program.ancestors().nth(2));
-    let dirs: Vec<_> = bases.flat_map(|base| SCRIPT_DIRS.map(|dir| base.join(dir))).collect();
+    let bases: Vec<_> = bases.map(Path::to_owned).collect();
     let path = work.join("system-tables.sql");
     let input = blocking(move || {
-        std::fs::write(&path, read_scripts(&dirs)?)
+        let statements = system_table_statements(&bases, HelpTables::Filled)
+            .map_err(|error| CopyError::impossible(WHAT, format!("{error}; check mysql.basedir")))?;
+        std::fs::write(&path, statements)
             .and_then(|()| File::open(&path))
             .map_err(|error| CopyError::io("cannot write", &path, error))
     })
@@ -64,28 +52,4 @@ pub(super) async fn create(
         what: WHAT.to_owned(),
         output: format!("{}: {}", output.status, errors.join("; ")),
     })
-}
-
-fn read_scripts(dirs: &[PathBuf]) -> Result<Vec<u8>, CopyError> {
-    let mut scripts = vec![PROLOGUE.as_bytes().to_vec()];
-    for (name, is_required) in SCRIPTS {
-        let names = [name.replacen("mysql_", "mariadb_", 1), name.to_owned()];
-        match dirs
-            .iter()
-            .flat_map(|dir| names.each_ref().map(|name| dir.join(name)))
-            .find(|file| file.is_file())
-        {
-            Some(file) => {
-                scripts
-                    .push(std::fs::read(&file).map_err(|error| CopyError::io("cannot read", &file, error))?);
-            }
-            None if is_required => {
-                let why = format!("the server's share directory has no {name}; check mysql.basedir");
-                return Err(CopyError::impossible(WHAT, why));
-            }
-            None => {}
-        }
-    }
-    scripts.push(EPILOGUE.as_bytes().to_vec());
-    Ok(scripts.join(&b'\n'))
 }
