@@ -77,6 +77,11 @@ pub use tail::Outside;
 pub use touched::{ChangedTables, CompressedPayload};
 pub use transaction::{Transaction, TransactionKind};
 
+/// The offset of a file's first event, behind the magic bytes.
+pub const FIRST_EVENT: u64 = 4;
+/// The GTIDs of earlier files are among this many events at the start of a file.
+pub const PREAMBLE_EVENTS: usize = 3;
+
 /// The kind of log file, which cannot be detected reliably from its contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogKind {

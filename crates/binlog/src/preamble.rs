@@ -1,10 +1,8 @@
 //! Reads the events that precede the first transaction of a log file.
 
+use crate::FIRST_EVENT;
 use crate::header::{EventKind, HEADER_BYTES, Header};
 use crate::scan::MAGIC;
-
-/// The offset after the magic number.
-const FIRST_EVENT: u64 = 4;
 
 /// The length of the file prefix that [`written_by`] needs.
 pub const WRITTEN_BY_BYTES: usize = 4 + HEADER_BYTES;

@@ -1,13 +1,12 @@
 //! Builds the events that join parts of several binary logs into one relay log.
 
-use crate::format;
 use crate::frame::CHECKSUM_BYTES;
 use crate::header::{EventKind, HEADER_BYTES, Header};
 use crate::xa::format_description;
+use crate::{FIRST_EVENT, format};
 
 /// Marks an event that is not in the source's log.
 const FLAG_ARTIFICIAL: u16 = 0x20;
-const FIRST_EVENT: u64 = 4;
 
 /// Returns whether the events of a log file end in a checksum, given the file's first bytes.
 #[must_use]

@@ -4,19 +4,17 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use xenon_binlog::ListedEvent;
+use xenon_binlog::{FIRST_EVENT, ListedEvent, LogKind};
 use xenon_gtid::{GtidSet, Uuid, mariadb};
 use xenon_plan::commit_search::{CommitSearch, CommitTag, Found};
 use xenon_plan::{BinlogPosition, SqlError};
 
 use crate::MysqlClient;
 use crate::link::{Link, Purpose, until};
-use crate::literal::quoted;
-use crate::log_events::listed_event;
+use crate::log_events::list_sql;
 use crate::purge::list;
 
 const WHAT: &str = "searching the binary log for a commit";
-const FIRST_EVENT: u64 = 4;
 /// MariaDB locks the log during a listing, so each statement reads only this many events.
 const PAGE_EVENTS: usize = 2_000;
 /// The limit for one compressed transaction, which has to fit one page.
@@ -108,10 +106,7 @@ impl TagSearch {
         let mut from = part.start;
         let mut count = PAGE_EVENTS;
         while count <= PAGE_EVENTS_MAX {
-            let sql = format!("SHOW BINLOG EVENTS IN {} FROM {from} LIMIT {count}", quoted(&part.file));
-            let events: Option<Vec<_>> =
-                link.query(WHAT, sql, until).await?.iter().flatten().map(listed_event).collect();
-            let events = events.ok_or_else(|| SqlError::decode(WHAT, "a row has an unexpected format"))?;
+            let events = link.events(WHAT, list_sql(LogKind::Binlog, &part.file, from, count), until).await?;
             for event in &events {
                 match event.gtid() {
                     Some(_) if event.start >= part.end => return Ok(()),

@@ -36,7 +36,7 @@ mod lag;
 pub mod link;
 pub mod literal;
 mod locks;
-mod log_events;
+pub mod log_events;
 mod log_paths;
 mod logins;
 mod mariadb;

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
+use xenon_binlog::{FIRST_EVENT, ListedEvent, LogKind, PREAMBLE_EVENTS};
 use xenon_gtid::GtidSet;
 use xenon_mysqld::{DiskError, LogFile, gtids_before_file, log_files};
 use xenon_plan::purge::FileSearch;
@@ -17,7 +18,7 @@ use xenon_plan::{Purged, SqlError};
 use crate::MysqlClient;
 use crate::link::{Link, Purpose, Rows, text, until};
 use crate::literal::quoted;
-use crate::log_events::listed_event;
+use crate::log_events::list_sql;
 
 const WHAT: &str = "purging binary logs";
 /// The server locks the index during a purge, which blocks a commit that rotates the log.
@@ -26,8 +27,6 @@ const FILES_PER_STATEMENT: usize = 4;
 const PAUSE_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum number of files per call.
 const FILES_PER_CALL: usize = 200;
-/// The Previous_gtids event is the second of a file, behind at most one other.
-const EVENTS: u32 = 3;
 
 /// Selects the retention period and its source, which shows whether an operator has set it.
 const RETENTION_QUERY: &str = "SELECT @@global.log_bin_basename, @@global.binlog_expire_logs_seconds, \
@@ -229,10 +228,9 @@ async fn previous(link: &mut Link, file: &File, until: Instant) -> Result<GtidSe
             before => return before.map_err(unreadable)?.ok_or_else(|| bad("no list of GTIDs")),
         }
     }
-    let sql = format!("SHOW BINLOG EVENTS IN {} LIMIT {EVENTS}", quoted(&file.name));
-    let sets = link.query(WHAT, sql, until).await?;
-    let rows = sets.into_iter().next().unwrap_or_default();
-    rows.iter().find_map(|row| listed_event(row)?.previous_gtids()).ok_or_else(|| bad("no list of GTIDs"))
+    let sql = list_sql(LogKind::Binlog, &file.name, FIRST_EVENT, PREAMBLE_EVENTS);
+    let events = link.events(WHAT, sql, until).await?;
+    events.iter().find_map(ListedEvent::previous_gtids).ok_or_else(|| bad("no list of GTIDs"))
 }
 
 #[cfg(test)]

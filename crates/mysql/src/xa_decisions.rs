@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use xenon_binlog::LogKind;
 use xenon_plan::SqlError;
 use xenon_plan::xa::{Decision, LoggedDecision};
 
 use crate::MysqlClient;
 use crate::link::{Purpose, text, until};
 use crate::literal::quoted;
-use crate::log_events::listed_event;
+use crate::log_events::{list_sql, listed_event};
 
 impl MysqlClient {
     /// Returns the logged statement. The server also decrypts its log for that.
@@ -18,7 +19,7 @@ impl MysqlClient {
         deadline: Duration,
     ) -> Result<String, SqlError> {
         let what = "reading an XA decision";
-        let sql = format!("SHOW BINLOG EVENTS IN {} FROM {} LIMIT 2", quoted(&logged.file), logged.offset);
+        let sql = list_sql(LogKind::Binlog, &logged.file, logged.offset, 2);
         let rows = self.query_once(what, |_| sql, deadline).await?.concat();
         let events: Vec<_> = rows.iter().filter_map(listed_event).collect();
         match events.as_slice() {

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use mysql_async::Row;
-use xenon_binlog::{LaterChanges, ListedEvent, TableChange};
+use xenon_binlog::{FIRST_EVENT, LaterChanges, LogKind, PREAMBLE_EVENTS, TableChange};
 use xenon_gtid::GtidSet;
 use xenon_mysql::link::until;
-use xenon_mysql::literal::quoted;
+use xenon_mysql::log_events::{list_sql, listed_event};
 use xenon_mysql::log_in;
 use xenon_plan::SqlError;
 
@@ -16,9 +16,6 @@ use crate::logical::connection::{Connection, Server, strings};
 
 /// MariaDB locks its log during a listing, so commits wait for each page.
 const PAGE_EVENTS: usize = 500;
-/// The GTIDs of earlier files are among the first events of a file.
-const PREAMBLE_EVENTS: usize = 3;
-const FIRST_EVENT: u64 = 4;
 
 pub(super) struct MemberLog {
     connection: Connection,
@@ -61,9 +58,9 @@ impl MemberLog {
         }
         let mut before = GtidSet::new();
         for (name, bytes) in std::mem::take(&mut self.files).into_iter().rev() {
-            let sql = format!("SHOW BINLOG EVENTS IN {} LIMIT {PREAMBLE_EVENTS}", quoted(&name));
+            let sql = list_sql(LogKind::Binlog, &name, FIRST_EVENT, PREAMBLE_EVENTS);
             let rows = self.connection.rows(sql).await?;
-            let previous = rows.iter().find_map(|row| event(row).ok()?.previous_gtids());
+            let previous = rows.iter().find_map(|row| listed_event(row)?.previous_gtids());
             // A server that crashes while it creates a file leaves it without that list.
             let Some(previous) = previous else { continue };
             before = previous.union(&purged);
@@ -83,11 +80,12 @@ impl MemberLog {
         let Some((name, file_bytes)) = self.files.front() else { return Ok(None) };
         let last_event = &mut self.last_event;
         let from = FIRST_EVENT.max(last_event.0).max(last_event.1);
-        let sql = format!("SHOW BINLOG EVENTS IN {} FROM {from} LIMIT {PAGE_EVENTS}", quoted(name));
+        let sql = list_sql(LogKind::Binlog, name, from, PAGE_EVENTS);
         let mut changes = Vec::new();
         let mut count = 0;
         let visit = |row: Row| {
-            let event = event(&row)?;
+            let event = listed_event(&row)
+                .ok_or_else(|| SqlError::decode(WHAT, "an event has an unexpected format"))?;
             count += 1;
             // MariaDB 11.4 and later list no end inside a transaction, so a page can repeat an event.
             if event.start > last_event.0 {
@@ -112,11 +110,6 @@ async fn list_files(connection: &mut Connection) -> Result<VecDeque<(String, u64
         files.push_back((name, parse(&bytes)?));
     }
     Ok(files)
-}
-
-fn event(row: &Row) -> Result<ListedEvent, SqlError> {
-    let [_, start, kind, server_id, end, info] = strings(row);
-    Ok(ListedEvent { start: parse(&start)?, end: parse(&end)?, kind, server_id: parse(&server_id)?, info })
 }
 
 fn parse<T: std::str::FromStr>(text: &str) -> Result<T, SqlError> {

@@ -3,8 +3,8 @@
 //! When a relay log file ends inside or shortly after a failing transaction, the parallel applier can move its position
 //! past the start of that transaction. Restarted there, it skips the transaction without an error (seen on 10.11).
 
-use mysql_async::Row;
 use tokio::time::Instant;
+use xenon_binlog::{FIRST_EVENT, ListedEvent, LogKind};
 use xenon_gtid::GtidSet;
 use xenon_gtid::mariadb::{Position, set_of};
 use xenon_mysqld::{is_applied, last_in_domain};
@@ -14,12 +14,11 @@ use super::observe::Applied;
 use super::relay_logs::LISTING_FAILED;
 use super::replication::status;
 use crate::link::{Link, named};
-use crate::literal::quoted;
+use crate::log_events::list_sql;
 
 /// Events that belong to no transaction.
 const HOUSEKEEPING: [&str; 6] =
     ["Format_desc", "Rotate", "Gtid_list", "Binlog_checkpoint", "Start_encryption", "Stop"];
-const FIRST_EVENT_OFFSET: u64 = 4;
 
 /// Returns whether the applier has stopped with an error, and might not resume at the first unapplied transaction.
 pub(super) async fn would_skip(link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
@@ -31,10 +30,7 @@ pub(super) async fn would_skip(link: &mut Link, what: &str, until: Instant) -> R
     let Some((file, offset, received)) = failed else { return Ok(false) };
     let applied = Applied::of(what, link.query(what, Applied::SQL, until).await?.first())?.from_source;
     let is_safe = match next_event(link, what, file, offset, until).await? {
-        Some(event) => {
-            named(&event, &["Event_type"]).as_deref() == Some("Gtid")
-                && named(&event, &["Info"]).is_some_and(|info| continues(&applied, &info))
-        }
+        Some(event) => event.kind == "Gtid" && continues(&applied, &event.info),
         None => is_applied(&received, &applied),
     };
     Ok(!is_safe)
@@ -47,17 +43,15 @@ async fn next_event(
     mut file: String,
     mut offset: u64,
     until: Instant,
-) -> Result<Option<Row>, SqlError> {
-    let is_data =
-        |row: &Row| named(row, &["Event_type"]).is_some_and(|kind| !HOUSEKEEPING.contains(&kind.as_str()));
+) -> Result<Option<ListedEvent>, SqlError> {
+    let is_data = |event: &ListedEvent| !HOUSEKEEPING.contains(&event.kind.as_str());
     loop {
-        let sql = format!("SHOW RELAYLOG EVENTS IN {} FROM {offset} LIMIT 16", quoted(&file));
-        let events = match link.query(what, sql, until).await {
+        let events = match link.events(what, list_sql(LogKind::Relay, &file, offset, 16), until).await {
             Err(error) if error.is_code(LISTING_FAILED) => return Ok(None),
             events => events?,
         };
-        match (events.into_iter().flatten().find(is_data), next_file(&file)) {
-            (None, Some(next)) => (file, offset) = (next, FIRST_EVENT_OFFSET),
+        match (events.into_iter().find(is_data), next_file(&file)) {
+            (None, Some(next)) => (file, offset) = (next, FIRST_EVENT),
             (event, _) => return Ok(event),
         }
     }

@@ -7,7 +7,8 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use xenon_binlog::{
-    Damage, End, ListedEvent, Listing, LogKind, ScanError, Summary, Tear, TearKind, Transaction, Unfinished,
+    Damage, End, FIRST_EVENT, ListedEvent, Listing, LogKind, PREAMBLE_EVENTS, ScanError, Summary, Tear,
+    TearKind, Transaction, Unfinished,
 };
 use xenon_gtid::GtidSet;
 use xenon_plan::SqlError;
@@ -18,9 +19,6 @@ use crate::DiskError;
 
 /// MariaDB locks the log during a listing, so each statement reads only this many events.
 const PAGE_EVENTS: usize = 2_000;
-/// The GTIDs of earlier files are among the first events of a file.
-const PREAMBLE_EVENTS: usize = 3;
-const FIRST_EVENT: u64 = 4;
 const HEADER_BYTES: u32 = 19;
 /// The offset of the event length in a header. MariaDB leaves this field unencrypted.
 const LENGTH_OFFSET: u64 = 9;

@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 
 use mysql_async::Row;
+use xenon_binlog::{FIRST_EVENT, ListedEvent};
 use xenon_dialect::lexer::{Lexer, Syntax, Token};
 use xenon_gtid::GtidSet;
 use xenon_mysql::literal::quoted;
+use xenon_mysql::log_events::listed_event;
 use xenon_plan::SqlError;
 
 use super::Obstacle;
 use super::position::{BEGIN, unparsable};
-use crate::logical::connection::{Connection, bytes, strings};
+use crate::logical::connection::{Connection, strings};
 
 /// Shows the place of a MariaDB session's snapshot.
 pub(super) const PLACE: &str = "SHOW STATUS LIKE 'Binlog\\_snapshot\\_%'";
-const FIRST_OFFSET: u64 = 4;
 /// Older servers and MariaDB can hold the log's lock while they send events, so they send only a few at a time, and do not
 /// wait for a broken link.
 const PAGE_EVENTS: usize = 1_000;
@@ -73,7 +74,7 @@ impl Place {
     }
 
     pub(super) fn start_of_file(self) -> Self {
-        Self { offset: FIRST_OFFSET, ..self }
+        Self { offset: FIRST_EVENT, ..self }
     }
 
     fn is_before(&self, other: &Self) -> bool {
@@ -85,7 +86,7 @@ impl Place {
         &self,
         end: &Self,
         control: &mut Connection,
-        mut visit: impl FnMut(Event<'_>) -> Result<(), Obstacle> + Send,
+        mut visit: impl FnMut(&ListedEvent) -> Result<(), Obstacle> + Send,
     ) -> Result<(), Obstacle> {
         let mut next = Some(self.clone());
         while let Some(start) = next.filter(|start| start.is_before(end)) {
@@ -99,7 +100,7 @@ impl Place {
         mut self,
         end: &Self,
         control: &mut Connection,
-        visit: &mut (impl FnMut(Event<'_>) -> Result<(), Obstacle> + Send),
+        visit: &mut (impl FnMut(&ListedEvent) -> Result<(), Obstacle> + Send),
     ) -> Result<Option<Self>, Obstacle> {
         let mut sql = format!("SHOW BINLOG EVENTS IN {} FROM {}", quoted(&self.file), self.offset);
         // The events of a compressed transaction share one offset, so MySQL 8.0 is not read in pages.
@@ -112,17 +113,16 @@ impl Place {
         let mut next = None;
         let mut verdict = Ok(());
         let on_row = |row: Row| {
-            let [_, offset, kind] = strings(&row);
-            let info = String::from_utf8_lossy(bytes(&row, 5).unwrap_or_default());
-            self.offset = offset.parse().map_err(|_| unparsable())?;
+            let event = listed_event(&row).ok_or_else(unparsable)?;
+            self.offset = event.start;
             count += 1;
-            if kind == "Rotate" {
-                let (file, _) = info.rsplit_once(";pos=").ok_or_else(unparsable)?;
-                next = Some(Self { file: file.to_owned(), offset: FIRST_OFFSET });
+            if event.kind == "Rotate" {
+                let (file, _) = event.info.rsplit_once(";pos=").ok_or_else(unparsable)?;
+                next = Some(Self { file: file.to_owned(), offset: FIRST_EVENT });
             } else if is_paged && count == PAGE_EVENTS {
                 next = Some(self.clone());
             } else if verdict.is_ok() && self.is_before(end) {
-                verdict = visit(Event { kind: &kind, info: &info });
+                verdict = visit(&event);
             }
             Ok(())
         };
@@ -135,13 +135,6 @@ impl Place {
     }
 }
 
-/// One row of `SHOW BINLOG EVENTS`.
-#[derive(Clone, Copy)]
-pub(super) struct Event<'a> {
-    kind: &'a str,
-    info: &'a str,
-}
-
 enum Change<'a> {
     Definition,
     /// A change to the rows of `schema.table`.
@@ -150,42 +143,40 @@ enum Change<'a> {
     XaEnd(&'a [u8]),
 }
 
-impl<'a> Event<'a> {
-    /// MySQL: returns the GTID of the transaction that begins here, or the GTIDs of all earlier files.
-    pub(super) fn gtids(self) -> Result<Option<GtidSet>, SqlError> {
-        let set = match self.kind {
-            "Previous_gtids" => self.info,
-            kind if kind.starts_with("Gtid") => self.info.split('\'').nth(1).ok_or_else(unparsable)?,
-            _ => return Ok(None),
-        };
-        set.parse().map(Some).map_err(|_| unparsable())
-    }
+/// MySQL: returns the GTID of the transaction that begins here, or the GTIDs of all earlier files.
+pub(super) fn gtids(event: &ListedEvent) -> Result<Option<GtidSet>, SqlError> {
+    let set = match event.kind.as_str() {
+        "Previous_gtids" => event.info.as_str(),
+        kind if kind.starts_with("Gtid") => event.info.split('\'').nth(1).ok_or_else(unparsable)?,
+        _ => return Ok(None),
+    };
+    set.parse().map(Some).map_err(|_| unparsable())
+}
 
-    fn change(self) -> Option<Change<'a>> {
-        if self.kind == "Table_map" {
-            return Some(Change::Rows(self.info.split_once('(')?.1.strip_suffix(')')?));
-        }
-        if !self.kind.starts_with("Query") && self.kind != "XA_prepare" {
-            return None;
-        }
-        let mut lexer = Lexer::new(self.info.as_bytes(), Syntax::default());
-        if lexer.accept(&["USE"]) {
-            while lexer.next_token() != Token::End {}
-        }
-        let first = lexer.next_token();
-        let second = lexer.next_token();
-        if !first.is("XA") {
-            let is_harmless = first.is_any(&HARMLESS) || second.is("TEMPORARY");
-            return (!is_harmless).then_some(Change::Definition);
-        }
-        let xid = lexer.rest.trim_ascii();
-        if second.is("PREPARE") {
-            return Some(Change::XaPrepare(xid));
-        }
-        // A one-phase commit is logged as an `XA_prepare` event.
-        let is_end = second.is_any(&["COMMIT", "ROLLBACK"]) && self.kind != "XA_prepare";
-        is_end.then_some(Change::XaEnd(xid))
+fn change(event: &ListedEvent) -> Option<Change<'_>> {
+    if event.kind == "Table_map" {
+        return Some(Change::Rows(event.info.split_once('(')?.1.strip_suffix(')')?));
     }
+    if !event.kind.starts_with("Query") && event.kind != "XA_prepare" {
+        return None;
+    }
+    let mut lexer = Lexer::new(event.info.as_bytes(), Syntax::default());
+    if lexer.accept(&["USE"]) {
+        while lexer.next_token() != Token::End {}
+    }
+    let first = lexer.next_token();
+    let second = lexer.next_token();
+    if !first.is("XA") {
+        let is_harmless = first.is_any(&HARMLESS) || second.is("TEMPORARY");
+        return (!is_harmless).then_some(Change::Definition);
+    }
+    let xid = lexer.rest.trim_ascii();
+    if second.is("PREPARE") {
+        return Some(Change::XaPrepare(xid));
+    }
+    // A one-phase commit is logged as an `XA_prepare` event.
+    let is_end = second.is_any(&["COMMIT", "ROLLBACK"]) && event.kind != "XA_prepare";
+    is_end.then_some(Change::XaEnd(xid))
 }
 
 /// Judges the events around a snapshot.
@@ -204,15 +195,15 @@ impl Audit {
     }
 
     /// MariaDB logs an `XA COMMIT` before its rows become visible.
-    pub(super) fn just_before_snapshot(event: Event<'_>) -> Result<(), Obstacle> {
-        match event.change() {
+    pub(super) fn just_before_snapshot(event: &ListedEvent) -> Result<(), Obstacle> {
+        match change(event) {
             Some(Change::XaEnd(_)) => Err(Obstacle::PreparedXa),
             _ => Ok(()),
         }
     }
 
-    pub(super) fn after_snapshot(&mut self, event: Event<'_>) -> Result<(), Obstacle> {
-        match event.change() {
+    pub(super) fn after_snapshot(&mut self, event: &ListedEvent) -> Result<(), Obstacle> {
+        match change(event) {
             Some(Change::Definition) => return Err(Obstacle::Ddl),
             // The table had this change when it was locked.
             Some(Change::Rows(table)) if self.locked.contains(table) => return Err(Obstacle::Commits),
@@ -245,7 +236,8 @@ mod tests {
             ("Query", "XA COMMIT X'61',X'',1", true),
             ("XA_prepare", "XA COMMIT X'62',X'',1 ONE PHASE", true),
         ] {
-            assert_eq!(audit.after_snapshot(Event { kind, info }).is_ok(), is_accepted, "{info}");
+            let event = ListedEvent { start: 0, end: 0, kind: kind.into(), server_id: 1, info: info.into() };
+            assert_eq!(audit.after_snapshot(&event).is_ok(), is_accepted, "{info}");
         }
     }
 }

@@ -13,7 +13,7 @@ use xenon_mysql::link::text;
 use xenon_mysql::literal::quoted;
 use xenon_plan::SqlError;
 
-use super::log::{Audit, PLACE, Place};
+use super::log::{self, Audit, PLACE, Place};
 use super::{Obstacle, Reader};
 use crate::CopyError;
 use crate::logical::WHAT;
@@ -223,7 +223,7 @@ async fn begin_at_end_of_log(reader: &mut Connection, control: &mut Connection) 
         let end = Place::of_status(&end)?;
         read_to
             .scan(&end, control, |event| {
-                if let Some(gtids) = event.gtids()? {
+                if let Some(gtids) = log::gtids(event)? {
                     logged = logged.union(&gtids);
                 }
                 Ok(())
@@ -263,7 +263,7 @@ impl Begun {
                 let mut is_later = false;
                 since
                     .scan(&end, control, |event| {
-                        if let Some(gtids) = event.gtids()? {
+                        if let Some(gtids) = log::gtids(event)? {
                             is_later = !executed.contains_set(&gtids);
                         }
                         if is_later { audit.after_snapshot(event) } else { Ok(()) }
