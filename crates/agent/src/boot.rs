@@ -16,7 +16,7 @@ use crate::port::{Listener, Port};
 use crate::reload::{self, Identities, Reloader};
 use crate::signals::Signals;
 use crate::storage::event_files::EventStore;
-use crate::storage::events::{Events, unix_ms};
+use crate::storage::events::Events;
 use crate::storage::notes::{self, Notes};
 use crate::storage::record::Store;
 use crate::supervisor::Supervisor;
@@ -246,7 +246,7 @@ pub(crate) async fn run(config: Config, path: &Path) -> anyhow::Result<()> {
     };
     let driver = Driver {
         lease_origin: xenon_router::lease_clock(),
-        node: Node::start(start, Instant::now(), unix_ms()),
+        node: Node::start(start, Instant::now(), xenon_host::unix_ms()),
         store,
         notes: Notes::start(dir)?,
         events: events.clone(),

@@ -2,7 +2,6 @@
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 fn zoned(unix_ms: u64) -> Zoned {
     let ms = i64::try_from(unix_ms).unwrap_or(i64::MAX);
@@ -27,9 +26,4 @@ pub(crate) fn of_day(unix_ms: u64) -> String {
 /// `2026-11-28 10:43:12.345 +01:00`.
 pub(crate) fn with_zone(unix_ms: u64) -> String {
     zoned(unix_ms).strftime("%Y-%m-%d %H:%M:%S%.3f %:z").to_string()
-}
-
-pub(crate) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

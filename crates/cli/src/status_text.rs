@@ -45,7 +45,7 @@ pub(crate) fn backup(status: &NodeStatus) -> String {
 
 /// `maintenance until 15:00`, with the date if that is not today.
 pub(crate) fn maintenance_role(maintenance: &Maintenance) -> String {
-    let today = local_time::second(local_time::now_ms());
+    let today = local_time::second(xenon_host::unix_ms());
     let (date, clock) = maintenance.until.split_once(' ').unwrap_or_default();
     let clock = clock.get(..5).unwrap_or(clock);
     match today.starts_with(date) {

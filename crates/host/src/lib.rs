@@ -2,6 +2,7 @@
 //! function blocks, unless it is `async`.
 
 mod child;
+mod clock;
 mod environment;
 mod file;
 mod memory;
@@ -11,6 +12,7 @@ mod stat;
 pub mod units;
 
 pub use child::{output_within, pid_of, wait_within};
+pub use clock::unix_ms;
 pub use environment::{config_overrides, hide_config_overrides};
 pub use file::{AtomicWrite, disk_bytes, remove_if_exists, replace_file, set_owner, sync_dir};
 pub use memory::{Memory, memory, prefer_for_oom_kill};

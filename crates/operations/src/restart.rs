@@ -2,10 +2,11 @@
 
 use crate::agents::request_change;
 use crate::{Agents, Answer, Failure, Outcome, Wait, diagnose, status};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::time::Instant;
 use xenon_api::{Code, NodeStatus, Request};
 use xenon_diagnosis::StopHazard;
+use xenon_host::unix_ms;
 
 /// The length of a node's maintenance, which the operation renews. That of a killed command ends by itself.
 pub(crate) const MAINTENANCE: Duration = Duration::from_secs(20);
@@ -127,17 +128,12 @@ impl<'a, A: Agents> Restarter<'a, A> {
 
 /// Returns the end of a maintenance that begins now.
 fn maintenance_end_ms() -> u64 {
-    unix_ms_after(MAINTENANCE)
-}
-
-pub(crate) fn unix_ms_after(delay: Duration) -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from((since + delay).as_millis()).unwrap_or(u64::MAX)
+    unix_ms() + MAINTENANCE.as_secs() * 1000
 }
 
 /// Returns whether a node is in the short maintenance of a restart.
 pub(crate) fn is_in_restart_window(status: &NodeStatus) -> bool {
-    let soon = unix_ms_after(Duration::ZERO)..=maintenance_end_ms();
+    let soon = unix_ms()..=maintenance_end_ms();
     status.own_maintenance().is_some_and(|window| soon.contains(&window.until_unix_ms))
 }
 

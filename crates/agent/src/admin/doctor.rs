@@ -4,7 +4,7 @@ use super::{
     address, backup_store, busy, hooks, host_facts, next_start, preflight, replication_tls, reverse_dns,
 };
 use crate::io::{Context, address as service_address};
-use crate::storage::events::{blocking_with_timeout, unix_ms};
+use crate::storage::events::blocking_with_timeout;
 use futures_util::StreamExt;
 use rustix::fs::Access;
 use std::collections::BTreeSet;
@@ -24,6 +24,7 @@ use xenon_config::{Config, Credential, Endpoint};
 use xenon_diagnosis::doctor::connectivity::AgentSilence;
 use xenon_diagnosis::doctor::{self as checks, CheckContext, Findings};
 use xenon_election::NodeId;
+use xenon_host::unix_ms;
 use xenon_mysql::peer_grants;
 use xenon_mysqld::MysqldOptions;
 use xenon_node::Snapshot;

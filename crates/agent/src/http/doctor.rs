@@ -5,7 +5,6 @@ use super::agent_client::unexpected_response;
 use super::bodies::{Json, Node, endpoints};
 use super::guard::Who;
 use super::problem::{Problem, json};
-use crate::storage::events::unix_ms;
 use axum::response::Response;
 use futures_util::future::join_all;
 use serde::Deserialize;
@@ -63,7 +62,7 @@ async fn examine(app: &App, who: &Who, named: Vec<NodeId>) -> Answer {
         async move {
             match agent_client.any(node, request, &who.0, DOCTOR_TIMEOUT).await {
                 Ok(AgentResponse::CheckUp(check_up)) => {
-                    Ok(Answered { check_up: *check_up, here_unix_ms: unix_ms() })
+                    Ok(Answered { check_up: *check_up, here_unix_ms: xenon_host::unix_ms() })
                 }
                 Ok(_) => Err((node, unexpected_response(node))),
                 Err(problem) => Err((node, problem)),

@@ -4,7 +4,6 @@ use super::App;
 use super::agent_client::{STATUS_TIMEOUT, unexpected_response};
 use super::bodies::{QueryParams, endpoint};
 use super::problem::{Problem, json};
-use crate::storage::events::unix_ms;
 use axum::response::Response;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -152,7 +151,7 @@ pub(super) async fn events(
 ) -> Result<Response, Problem> {
     let agent_client = &app.inner.agent_client;
     let limit = query.limit()?;
-    let wanted = query.to_agents(unix_ms())?;
+    let wanted = query.to_agents(xenon_host::unix_ms())?;
     if query.all && (query.after > 0 || query.node.is_some()) {
         return Err(Problem::bad_request(
             "all cannot be combined with after or node: each node numbers its own events",

@@ -7,11 +7,11 @@ use super::change::{Answer, Done};
 use super::cluster_access::{ClusterAccess, problem};
 use super::guard::Who;
 use super::problem::{Problem, json};
-use crate::storage::events::unix_ms;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use xenon_api::{Refusal, parse_setting};
+use xenon_host::unix_ms;
 use xenon_operations::rolling::{DryRun, Ended, Plan, Work};
 
 /// The default timeout per server.

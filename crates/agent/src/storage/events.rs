@@ -4,11 +4,12 @@ use super::event_files::EventStore;
 use super::reports::Recent;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 use xenon_api::{Event, EventCode, EventKind, EventPage, EventQuery};
 use xenon_election::NodeId;
+use xenon_host::unix_ms;
 
 const EVENTS_IN_MEMORY_MAX: usize = 2000;
 const PAGE_EVENTS_MAX: usize = 500;
@@ -249,11 +250,6 @@ fn shortened(mut text: String) -> String {
         text.push('…');
     }
     text
-}
-
-pub(crate) fn unix_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Reports of failovers and handovers, in memory and on disk.
 
 use super::event_files::REPORTS_MAX;
-use super::events::{Events, unix_ms};
+use super::events::Events;
 use std::collections::VecDeque;
 use xenon_api::{
     EventCode, EventKind, Reply, Report, ReportHead, ReportOutcome, Response, TimingStatus, TransactionCounts,
@@ -37,7 +37,7 @@ impl Events {
             let mut list = self.list();
             let mut reports = list.recent.reports.iter_mut().rev();
             let Some(report) = reports.find(|report| FollowUp::is_about(&report.head, &node)) else { return };
-            follow_up.add_to(report, back, unix_ms());
+            follow_up.add_to(report, back, xenon_host::unix_ms());
             report.clone()
         };
         self.event_store().report(&amended);

@@ -5,10 +5,11 @@
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use xenon_dialect::{Dialect, Flavor};
+use xenon_host::unix_ms;
 use xenon_mysql::{MysqlClient, ServerFacts, written_at};
 use xenon_mysqld::MysqldOptions;
 use xenon_plan::SqlError;
@@ -388,9 +389,4 @@ pub(super) fn report_progress(
     total_bytes: u64,
 ) {
     progress.send_replace(BackupProgress { phase, done_bytes, total_bytes });
-}
-
-fn unix_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -108,7 +108,7 @@ impl EndArguments {
     /// Milliseconds since 1970.
     pub(crate) fn unix_ms(&self) -> Option<u64> {
         let span = self.duration.map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
-        let after = span.map(|ms| crate::local_time::now_ms().saturating_add(ms));
+        let after = span.map(|ms| xenon_host::unix_ms().saturating_add(ms));
         after.or(self.until.as_ref().map(When::unix_ms))
     }
 }

@@ -197,7 +197,7 @@ async fn follow(session: Session, node: String, mut after: Option<u64>, incoming
         if page.is_some() != answers {
             answers = page.is_some();
             let word = if answers { "answers again" } else { "does not answer" };
-            output::note(&format!("{}  {node} {word}", local_time::of_day(local_time::now_ms())));
+            output::note(&format!("{}  {node} {word}", local_time::of_day(xenon_host::unix_ms())));
         }
         let Some(page) = page else {
             sleep(RETRY_INTERVAL).await;

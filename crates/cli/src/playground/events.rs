@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use xenon_api::{EventPage, Reply, Request, Response};
+use xenon_host::unix_ms;
 use xenon_playground::{Cluster, Node};
 
 /// The time that an agent waits for an event during a long poll, in milliseconds.
@@ -59,7 +60,7 @@ impl Stream {
                         if let Some(how) = cluster.agent_exit(index) {
                             let name = cluster.node(index)?.name;
                             let text = format!("the agent has ended ({how})");
-                            waiting.push(Line { unix_ms: now_ms(), name, kind: "agent", text });
+                            waiting.push(Line { unix_ms: unix_ms(), name, kind: "agent", text });
                         }
                     }
                     waiting.sort_by_key(|line| line.unix_ms);
@@ -81,7 +82,7 @@ async fn follow(session: Session, name: String, endpoint: String, mut seen: u64,
             answers = is_there;
             let text =
                 if is_there { "the agent answers again" } else { "the agent does not answer" }.to_owned();
-            if lines.send(Line { unix_ms: now_ms(), name: name.clone(), kind: "agent", text }).await.is_err()
+            if lines.send(Line { unix_ms: unix_ms(), name: name.clone(), kind: "agent", text }).await.is_err()
             {
                 return;
             }
@@ -125,11 +126,6 @@ fn shown(line: &Line) -> String {
         ms % 1_000,
         text.replace('\n', " ")
     )
-}
-
-fn now_ms() -> u64 {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

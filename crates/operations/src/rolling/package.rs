@@ -9,7 +9,7 @@ use super::{order, upgrade};
 use crate::agents::{request_change, status_of, statuses};
 use crate::claim::{Claimant, Scope};
 use crate::overlap::Conflicts;
-use crate::restart::{Restarter, commits_would_stall, unix_ms_after};
+use crate::restart::{Restarter, commits_would_stall};
 use crate::{Agents, Answer, Attempt, Failure, Outcome, Wait, diagnose, leader, status, wait_until};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -171,7 +171,7 @@ async fn take_turn(
             executor.switch_over(node).await?;
         }
         if !keeps_maintenance {
-            let until_unix_ms = Some(unix_ms_after(MAINTENANCE));
+            let until_unix_ms = Some(xenon_host::unix_ms() + MAINTENANCE.as_secs() * 1000);
             request_change(agents, node, Request::Maintenance { until_unix_ms }).await?;
         }
         before_stop()?;

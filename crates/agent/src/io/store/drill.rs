@@ -2,7 +2,6 @@
 
 use super::{isolated, location, status_of};
 use crate::io::Context;
-use crate::storage::events::unix_ms;
 use anyhow::Result;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -38,7 +37,7 @@ async fn drill_and_record(context: Arc<Context>, data_dir: Option<PathBuf>) -> R
     .await;
     let result = DrillResult {
         node: context.me.to_string(),
-        unix_ms: unix_ms(),
+        unix_ms: xenon_host::unix_ms(),
         passed_unix_ms: if report.is_ok() { None } else { passed_unix_ms },
         duration_ms: began.elapsed().as_millis() as u64,
         error: report.as_ref().err().map(|error| match context.config.backup.key_file {

@@ -2,7 +2,6 @@
 
 use super::{isolated, member_statuses, open, status_of};
 use crate::io::Context;
-use crate::storage::events::unix_ms;
 use anyhow::{Context as _, Result};
 use std::sync::Arc;
 use xenon_api::{EventKind, NodeStatus};
@@ -33,7 +32,7 @@ pub(super) async fn apply(context: Arc<Context>) -> Result<()> {
     };
     isolated(Box::pin(async move {
         let archive = open(&context).await?;
-        let text = match archive.expire(cluster, unix_ms(), keep_ms).await {
+        let text = match archive.expire(cluster, xenon_host::unix_ms(), keep_ms).await {
             Ok(expired) if expired.backups + expired.entries == 0 => return Ok(()),
             Ok(expired) => {
                 format!(

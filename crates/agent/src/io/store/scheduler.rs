@@ -3,7 +3,6 @@
 
 use super::{demand, drill, member_statuses, retention, status_of, summary};
 use crate::io::Context;
-use crate::storage::events::unix_ms;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -186,8 +185,8 @@ impl Scheduler {
                 .as_ref()
                 .map_or(0, |last| drill_due(last.unix_ms, last.error.is_some(), every.ms))
         });
-        let [backup_due, drill_due] =
-            [store.next_backup_unix_ms.or(Some(0)), drill_due].map(|due| due.filter(|due| *due <= unix_ms()));
+        let [backup_due, drill_due] = [store.next_backup_unix_ms.or(Some(0)), drill_due]
+            .map(|due| due.filter(|due| *due <= xenon_host::unix_ms()));
         // Equally fit replicas take turns, so that a drill that has failed on one is repeated on another.
         workers.sort_by_key(|worker| store.last_drill.as_ref().is_some_and(|last| last.node == worker.id));
         for (attempts, due, request) in [

@@ -3,7 +3,6 @@
 use super::{isolated, location, open, retention, status_of};
 use crate::io::Context;
 use crate::io::copy::{self, BackupEnd, BackupProgressReport};
-use crate::storage::events::unix_ms;
 use anyhow::{Context as _, Result, bail, ensure};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -69,7 +68,7 @@ pub(crate) async fn back_up(
         history,
         node: context.me.to_string(),
         executed: manifest.gtid_executed.clone(),
-        unix_ms: unix_ms(),
+        unix_ms: xenon_host::unix_ms(),
         server_version: manifest.server_version.clone(),
     };
     let store = async {

@@ -7,7 +7,6 @@ mod show;
 use crate::access::Access;
 use crate::arguments::DoctorArguments;
 use crate::failure::{Failure, Outcome};
-use crate::local_time;
 use crate::output::Output;
 use crate::session::Session;
 use std::time::Duration;
@@ -87,7 +86,7 @@ async fn ask_all(session: &Session, nodes: &[NodeId]) -> Vec<(NodeId, Outcome<An
         asked.spawn(async move {
             let answer = match session.ask(node.as_str(), Request::Doctor { peers }, CHECK_TIMEOUT).await {
                 Ok(Response::CheckUp(check_up)) => {
-                    Ok(Answered { check_up: *check_up, here_unix_ms: local_time::now_ms() })
+                    Ok(Answered { check_up: *check_up, here_unix_ms: xenon_host::unix_ms() })
                 }
                 Ok(_) => Err(Failure::unexpected_response(node.as_str())),
                 Err(failure) => Err(failure),

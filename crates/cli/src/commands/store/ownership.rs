@@ -10,14 +10,11 @@ use serde_json::json;
 use std::time::Duration;
 use xenon_archive::{Claim, silence_ms};
 use xenon_gtid::Uuid;
+use xenon_host::unix_ms;
 use xenon_operations::{Attempt, wait_until};
 
 /// The wait for the leader's next round, on top of the archive's interval.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
-
-fn unix_ms() -> u64 {
-    jiff::Timestamp::now().as_millisecond().unsigned_abs()
-}
 
 pub(super) async fn prune(arguments: PruneArguments, access: &Access, output: Output) -> Outcome {
     let PruneArguments { keep, dry_run, store } = arguments;
