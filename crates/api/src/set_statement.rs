@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use xenon_dialect::lexer::{Lexer, Syntax, Token};
+use xenon_dialect::{is_number, size_in_bytes};
 
 /// The longest statement, bytes.
 const STATEMENT_BYTES_MAX: usize = 8192;
@@ -108,18 +109,12 @@ pub fn parse_setting(text: &str) -> Result<Assignment, SetSyntaxError> {
     let value = match value {
         _ if value.eq_ignore_ascii_case("default") => Value::Default,
         _ if is_number(value) => Value::Number(value.to_owned()),
-        _ => bytes(value).map_or_else(|| Value::Text(value.to_owned()), Value::Number),
+        _ => match size_in_bytes(value) {
+            Some(bytes) => Value::Number(bytes.to_string()),
+            None => Value::Text(value.to_owned()),
+        },
     };
     Ok(Assignment { name, value, persist: true, at_start: false })
-}
-
-/// Converts a size such as `2G` to bytes, because `SET` accepts no suffixes.
-fn bytes(size: &str) -> Option<String> {
-    let units = [('K', 10), ('M', 20), ('G', 30), ('T', 40)];
-    let unit = size.chars().last()?.to_ascii_uppercase();
-    let (_, shift) = units.into_iter().find(|(letter, _)| *letter == unit)?;
-    let count = size.get(..size.len() - 1).filter(|count| count.bytes().all(|byte| byte.is_ascii_digit()))?;
-    Some(count.parse::<u64>().ok()?.checked_mul(1 << shift)?.to_string())
 }
 
 /// Consumes one `SCOPE name = value`.
@@ -185,13 +180,6 @@ fn unescape(text: &[u8], quote: u8) -> String {
 fn is_variable_name(name: &str) -> bool {
     name.splitn(2, '.')
         .all(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'))
-}
-
-fn is_number(word: &str) -> bool {
-    let digits = word.strip_prefix('-').unwrap_or(word);
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
-    let all_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    all_digits(whole) && all_digits(fraction)
 }
 
 #[cfg(test)]

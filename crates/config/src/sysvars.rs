@@ -140,7 +140,7 @@ fn variable(item: &str) -> Result<SysVar, Mismatch> {
         return problem(format!("{name} has no value"), "give one, or write default");
     }
     // `1G` is fine in my.cnf, and an error in `SET GLOBAL`.
-    if let Some(bytes) = size_in_bytes(value) {
+    if let Some(bytes) = xenon_dialect::size_in_bytes(value) {
         return Ok(SysVar { name: name.to_ascii_lowercase(), value: bytes.to_string() });
     }
     if !(is_number(value) || is_word(value) || is_quoted(value)) {
@@ -150,23 +150,6 @@ fn variable(item: &str) -> Result<SysVar, Mismatch> {
         );
     }
     Ok(SysVar { name: name.to_ascii_lowercase(), value: value.to_owned() })
-}
-
-/// Converts a size such as `1G` to bytes. Returns `None` on overflow.
-fn size_in_bytes(value: &str) -> Option<u64> {
-    let unit = value.chars().last()?;
-    let shift = match unit.to_ascii_uppercase() {
-        'K' => 10,
-        'M' => 20,
-        'G' => 30,
-        'T' => 40,
-        _ => return None,
-    };
-    let digits = value.strip_suffix(unit)?;
-    if !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return None;
-    }
-    digits.parse::<u64>().ok()?.checked_mul(1 << shift)
 }
 
 fn is_number(value: &str) -> bool {

@@ -13,6 +13,7 @@ mod series;
 mod support;
 #[cfg(test)]
 mod tests;
+mod values;
 mod version;
 
 pub use identifier::identifier;
@@ -20,4 +21,5 @@ pub use keywords::{Keywords, new_semi_sync_name, old_semi_sync_name};
 pub use redact::{error_without_credentials, log_without_credentials, without_credentials};
 pub use series::Series;
 pub use support::UnsupportedServer;
+pub use values::{is_number, size_in_bytes};
 pub use version::{Dialect, Flavor, ServerVersion, server_name};

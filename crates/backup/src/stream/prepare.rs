@@ -66,17 +66,14 @@ pub fn memory_bytes(text: &str) -> Result<u64, StreamError> {
     let word = text.trim();
     let digits = word.find(|c: char| !c.is_ascii_digit()).unwrap_or(word.len());
     let (number, unit) = word.split_at(digits);
-    let shift = match unit.trim().to_ascii_uppercase().as_str() {
-        "" | "B" => 0,
-        "K" | "KB" | "KIB" => 10,
-        "M" | "MB" | "MIB" => 20,
-        "G" | "GB" | "GIB" => 30,
-        "T" | "TB" | "TIB" => 40,
-        _ => return Err(wrong()),
+    let bytes = match unit.trim().to_ascii_uppercase().as_bytes() {
+        [] | [b'B'] => number.parse().ok(),
+        [letter] | [letter, b'B'] | [letter, b'I', b'B'] => {
+            xenon_dialect::size_in_bytes(&format!("{number}{}", char::from(*letter)))
+        }
+        _ => None,
     };
-    let number: u64 = number.parse().map_err(|_| wrong())?;
-    let bytes = number.checked_mul(1 << shift).ok_or_else(wrong)?;
-    Ok(bytes.clamp(MEMORY_MIN, MEMORY_MAX))
+    Ok(bytes.ok_or_else(wrong)?.clamp(MEMORY_MIN, MEMORY_MAX))
 }
 
 #[cfg(test)]
@@ -85,12 +82,16 @@ mod tests {
 
     #[test]
     fn sizes_are_read() {
-        for (text, bytes) in
-            [("2GB", 2 << 30), ("512m", 512 << 20), (" 1073741824 ", 1 << 30), ("1", 16 << 20)]
-        {
+        for (text, bytes) in [
+            ("2GB", 2 << 30),
+            ("512m", 512 << 20),
+            ("3 GiB", 3 << 30),
+            (" 1073741824 ", 1 << 30),
+            ("1", 16 << 20),
+        ] {
             assert_eq!(memory_bytes(text).expect(text), bytes);
         }
-        for text in ["", "GB", "-1", "1.5G", "99999999999999999999", "18446744073709551615T"] {
+        for text in ["", "GB", "-1", "1.5G", "1 5", "1IB", "99999999999999999999", "18446744073709551615T"] {
             assert!(memory_bytes(text).is_err(), "{text}");
         }
     }

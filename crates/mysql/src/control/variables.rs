@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use xenon_dialect::is_number;
 use xenon_plan::SqlError;
 
 use super::Control;
@@ -101,13 +102,6 @@ fn literal(value: &str) -> String {
         .find_map(|quote| value.strip_prefix(*quote).and_then(|rest| rest.strip_suffix(*quote)))
         .unwrap_or(value);
     quoted(unquoted)
-}
-
-fn is_number(value: &str) -> bool {
-    let digits = value.strip_prefix('-').unwrap_or(value);
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
-    let all_digits = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
-    all_digits(whole) && all_digits(fraction)
 }
 
 #[cfg(test)]
