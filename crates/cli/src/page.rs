@@ -33,20 +33,23 @@ pub(crate) fn cut(text: &str, width: usize) -> String {
     cut
 }
 
-/// Breaks a text at spaces, and indents the lines after the first.
+/// Breaks a text at spaces, indents the lines after the first, and cuts a word that fits no line.
 pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
-    const INDENT: &str = "  ";
-    let mut lines: Vec<String> = Vec::new();
-    let mut line = String::new();
-    for word in text.split_whitespace() {
-        let begun = !line.trim().is_empty();
-        if begun && line.chars().count() + 1 + word.chars().count() > width {
-            lines.push(std::mem::replace(&mut line, INDENT.to_owned()));
-        } else if begun {
-            line.push(' ');
+    break_lines(text, width, "  ").iter().map(|line| cut(line, width)).collect()
+}
+
+/// Breaks a text at spaces. The lines after the first begin with `indent`.
+pub(crate) fn break_lines(text: &str, width: usize, indent: &str) -> Vec<String> {
+    let mut words = text.split_whitespace();
+    let mut lines = vec![words.next().unwrap_or_default().to_owned()];
+    for word in words {
+        match lines.last_mut() {
+            Some(line) if line.chars().count() + word.chars().count() < width => {
+                line.push(' ');
+                line.push_str(word);
+            }
+            _ => lines.push(format!("{indent}{word}")),
         }
-        line.push_str(word);
     }
-    lines.push(line);
-    lines.iter().map(|line| cut(line, width)).collect()
+    lines
 }

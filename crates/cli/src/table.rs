@@ -56,17 +56,7 @@ fn padded_header<'a>(name: &str, cells: impl Iterator<Item = &'a String>) -> Str
 
 /// Breaks a text between words into lines of at most `width` columns.
 pub(crate) fn wrap_text(text: &str, width: usize) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < width => {
-                line.push(' ');
-                line.push_str(word);
-            }
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines.join("\n")
+    crate::page::break_lines(text, width, "").join("\n")
 }
 
 #[cfg(test)]
