@@ -1,5 +1,6 @@
 //! Reads when an operator's certificate is valid, so that the status and `xenoncli doctor` can warn ahead of its end.
 
+use der::{AnyRef, Decode, Tag, Tagged};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::{self, PemObject};
 use std::ops::Range;
@@ -66,45 +67,27 @@ fn read(path: &Path) -> Result<Vec<Certificate>, CertificateError> {
 
 /// The inner sequence has an optional version, a serial number, an algorithm, the issuer, the validity and the subject.
 fn parse(der: &[u8]) -> Option<Certificate> {
-    let (_, certificate, _) = element(der)?;
-    let (_, mut rest, _) = element(certificate)?;
-    let skipped = if rest.first() == Some(&0xa0) { 3 } else { 2 };
-    for _ in 0..skipped {
-        rest = element(rest)?.2;
-    }
-    let (_, issuer, rest) = element(rest)?;
-    let (_, validity, rest) = element(rest)?;
-    let (_, subject, _) = element(rest)?;
-    let (start_tag, start, rest) = element(validity)?;
-    let (end_tag, end, _) = element(rest)?;
-    let valid = time(start_tag, str::from_utf8(start).ok()?)?..time(end_tag, str::from_utf8(end).ok()?)?;
-    Some(Certificate { issuer: issuer.to_vec(), subject: subject.to_vec(), valid })
+    let [signed, _algorithm, _signature] = sequence(AnyRef::from_der(der).ok()?)?;
+    let [_serial, _algorithm, issuer, validity, subject] = sequence(signed)?;
+    let [start, end] = sequence(validity)?;
+    let valid = time(start)?..time(end)?;
+    Some(Certificate { issuer: issuer.value().to_vec(), subject: subject.value().to_vec(), valid })
 }
 
-/// Splits a DER element into tag, contents and the remaining bytes.
-fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (tag, rest) = der.split_first()?;
-    let (first, mut rest) = rest.split_first()?;
-    let mut length = usize::from(*first);
-    if *first & 0x80 != 0 {
-        let count = usize::from(*first & 0x7f);
-        if count == 0 || count > 4 {
-            return None;
-        }
-        let (bytes, behind) = rest.split_at_checked(count)?;
-        length = bytes.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
-        rest = behind;
-    }
-    let (contents, behind) = rest.split_at_checked(length)?;
-    Some((*tag, contents, behind))
+/// Returns the first fields of a sequence, without optional ones such as the version.
+fn sequence<const N: usize>(element: AnyRef<'_>) -> Option<[AnyRef<'_>; N]> {
+    let mut fields: Vec<AnyRef> = element.decode_as().ok()?;
+    fields.retain(|field| !field.tag().is_context_specific());
+    fields.first_chunk().copied()
 }
 
-/// `YYMMDDHHMMSSZ` (tag 23, years 1950 to 2049) or `YYYYMMDDHHMMSSZ` (tag 24).
-fn time(tag: u8, text: &str) -> Option<i64> {
-    let century = match (tag, text.len()) {
-        (23, 13) if text < "50" => "20",
-        (23, 13) => "19",
-        (24, 15) => "",
+/// `YYMMDDHHMMSSZ` (years 1950 to 2049) or `YYYYMMDDHHMMSSZ`. The types of `der` reject years before 1970.
+fn time(element: AnyRef) -> Option<i64> {
+    let text = str::from_utf8(element.value()).ok()?;
+    let century = match (element.tag(), text.len()) {
+        (Tag::UtcTime, 13) if text < "50" => "20",
+        (Tag::UtcTime, 13) => "19",
+        (Tag::GeneralizedTime, 15) => "",
         _ => return None,
     };
     jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", format!("{century}{text}")).ok().map(unix_seconds)
@@ -121,12 +104,14 @@ mod tests {
 
     #[test]
     fn parses_asn1_times() {
-        assert_eq!(time(23, "700101000000Z"), Some(0));
-        assert_eq!(time(24, "20000229120000Z"), Some(951_825_600));
-        assert_eq!(time(23, "491231235959Z"), Some(2_524_607_999));
-        assert_eq!(time(24, "99991231235959Z"), Some(253_402_300_799));
+        let time = |tag, text: &str| time(AnyRef::new(tag, text.as_bytes()).expect("an element"));
+        assert_eq!(time(Tag::UtcTime, "691231235959Z"), Some(-1));
+        assert_eq!(time(Tag::UtcTime, "700101000000Z"), Some(0));
+        assert_eq!(time(Tag::GeneralizedTime, "20000229120000Z"), Some(951_825_600));
+        assert_eq!(time(Tag::UtcTime, "491231235959Z"), Some(2_524_607_999));
+        assert_eq!(time(Tag::GeneralizedTime, "99991231235959Z"), Some(253_402_300_799));
         for bad in ["", "Z", "7001010000Z", "701301000000Z", "70010100000xZ"] {
-            assert_eq!(time(23, bad), None, "{bad}");
+            assert_eq!(time(Tag::UtcTime, bad), None, "{bad}");
         }
     }
 
