@@ -1,6 +1,6 @@
 //! The certificate authority that every node derives from the shared secret, and the certificates it signs.
 
-use crate::identity::IdentityError;
+use crate::identity::{IdentityError, crypto};
 use crate::names;
 use hkdf::Hkdf;
 use rcgen::{
@@ -88,10 +88,6 @@ fn subject(common_name: &str) -> DistinguishedName {
 fn valid_at_any_time(params: &mut CertificateParams) {
     params.not_before = date_time_ymd(2020, 1, 1);
     params.not_after = date_time_ymd(2120, 1, 1);
-}
-
-fn crypto(error: impl std::fmt::Display) -> IdentityError {
-    IdentityError::Crypto { reason: error.to_string() }
 }
 
 #[cfg(test)]

@@ -229,7 +229,7 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-fn crypto(error: impl fmt::Display) -> IdentityError {
+pub(crate) fn crypto(error: impl fmt::Display) -> IdentityError {
     IdentityError::Crypto { reason: error.to_string() }
 }
 

@@ -1,5 +1,6 @@
 //! Formats parts of a node's status as text.
 
+pub use xenon_api::span;
 use xenon_api::{Maintenance, NodeStatus};
 
 /// The replication lag that triggers a finding, in seconds.
@@ -46,14 +47,4 @@ pub fn maintenance(maintenance: &Maintenance, suppressed: usize) -> String {
         count => format!("; {count} warnings are suppressed"),
     };
     format!("{maintenance}{by}{suppressed}; to end it: xenoncli maintenance {} --end", maintenance.node)
-}
-
-/// `12 s`, `2 min`, `3 h`, `5 days`.
-pub fn span(seconds: u64) -> String {
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} days", seconds / 86_400),
-    }
 }

@@ -4,7 +4,6 @@ use super::MemberReplies;
 use super::obstacle::names;
 use crate::SurvivorFacts;
 use std::cmp::Reverse;
-use std::time::Duration;
 use xenon_election::NodeId;
 use xenon_gtid::{Count, GtidSet};
 use xenon_plan::brief;
@@ -23,7 +22,7 @@ impl MemberReplies {
     fn last_heard(&self, id: &NodeId) -> String {
         let ago = self.facts.values().filter_map(|facts| facts.heard_ms_ago.get(id)).min();
         match ago {
-            Some(ms) => format!("last seen {} ago", span(Duration::from_millis(*ms))),
+            Some(ms) => format!("last seen {} ago", span(ms / 1000)),
             None => "time of last contact unknown".to_owned(),
         }
     }
@@ -184,11 +183,11 @@ impl MemberReplies {
 }
 
 /// `40 s`, `12 min`, `3 h`, `2 days`.
-pub fn span(time: Duration) -> String {
-    match time.as_secs() {
-        seconds @ 0..=119 => format!("{seconds} s"),
-        seconds @ 120..=7_199 => format!("{} min", seconds / 60),
-        seconds @ 7_200..=172_799 => format!("{} h", seconds / 3_600),
-        seconds => format!("{} days", seconds / 86_400),
+pub fn span(seconds: u64) -> String {
+    match seconds {
+        0..=119 => format!("{seconds} s"),
+        120..=7_199 => format!("{} min", seconds / 60),
+        7_200..=172_799 => format!("{} h", seconds / 3_600),
+        _ => format!("{} days", seconds / 86_400),
     }
 }

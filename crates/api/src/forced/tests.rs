@@ -1,6 +1,5 @@
 use super::*;
 use crate::{LastPrimary, MajorityPlan, Refusal};
-use std::time::Duration;
 use xenon_election::{ConfigId, Rejoin, Sites, Standing};
 use xenon_gtid::{GtidSet, Uuid};
 
@@ -228,8 +227,7 @@ fn a_later_marker_does_not_make_up_for_holes() {
 
 #[test]
 fn spans() {
-    let of = |seconds| span(Duration::from_secs(seconds));
-    assert_eq!([of(40), of(720), of(10_800), of(200_000)], ["40 s", "12 min", "3 h", "2 days"]);
+    assert_eq!([40, 720, 10_800, 200_000].map(span), ["40 s", "12 min", "3 h", "2 days"]);
 }
 
 #[test]

@@ -136,7 +136,7 @@ impl Members {
              agents, or repair the network. Only if they are gone for good: xenoncli repair",
             config.majority(),
             names(&missing),
-            span(since)
+            span(since.as_secs())
         ))
     }
 }
