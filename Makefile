@@ -168,7 +168,7 @@ api-fuzz: ## Send generated requests to a real agent's HTTP API, and validate th
 	@cargo build --profile $(PROFILE) -p xenon --bin xenon && \
 	scripts/schemathesis $(ARGS)
 
-lint: lint-files clippy ## Lint the Rust code, dependencies, scripts, workflows, Helm chart, manual, dashboard and driver tests, and check that the pure crates do no IO
+lint: lint-files clippy ## Lint the Rust code, dependencies, scripts, workflows, Helm chart, manual, dashboard and driver tests, and check the ceilings and that the pure crates do no IO
 
 clippy:
 	cargo clippy --workspace --all-targets -- -D warnings
@@ -179,6 +179,8 @@ lint-files:
 	shellcheck scripts/prerequisites $$(grep -slE '^#!.*(bash|/sh)' scripts/* scripts/bare/* scripts/hosts/* scripts/kubernetes/* tests/tools/* packaging/* packaging/debian/* packaging/hooks/* .ci/run)
 	scripts/check-purity --self-test
 	scripts/check-purity
+	scripts/ceilings --self-test
+	scripts/ceilings
 	scripts/manual
 	"$$(scripts/conda-tool actionlint)"
 	"$$(scripts/conda-tool cargo-deny)" check bans licenses sources

@@ -1,6 +1,7 @@
 //! A playground cluster with the controls that tests need: network namespaces, separate disks, and single nodes that are
 //! added, moved, started and killed.
 
+use crate::cluster_log::record_cluster;
 use crate::disk::{self, Disk};
 use crate::network::{CLIENT_SUBNET, NETWORK_ADDRESS, Network};
 use crate::sql::Sql;
@@ -109,6 +110,7 @@ impl LocalCluster {
     /// # Errors
     /// The directory is in use, or disk space or free ports are lacking.
     pub fn create(options: Options) -> Result<Self> {
+        record_cluster()?;
         let Options { keep, base, bins, network, disks, environment, user, without_secret, .. } = options;
         if !disks.is_empty() {
             disk::sweep();

@@ -9,6 +9,7 @@
 
 mod checker;
 mod cluster;
+mod cluster_log;
 mod dialect;
 mod disk;
 mod dns;
