@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 use xenon_api::History;
-use xenon_gtid::Uuid;
+use xenon_gtid::{GtidSet, Uuid};
 use xenon_plan::observation::ServerState;
 
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -19,11 +19,11 @@ struct Sample {
     lag_ms: Option<u32>,
 }
 
-/// How many transactions a server had executed, and when.
-#[derive(Debug, Clone, Copy)]
+/// The transactions that a server had executed, and when.
+#[derive(Debug, Clone)]
 struct Count {
     server: Uuid,
-    executed: u64,
+    executed: GtidSet,
     at: Instant,
 }
 
@@ -36,26 +36,67 @@ pub(crate) struct Samples {
     /// The count at the end of the previous sample.
     before: Option<Count>,
     last: Option<Count>,
+    lag: LagBound,
+}
+
+/// Bounds the lag after an interruption of replication. A server that reconnects can report the age of an event that it
+/// has applied long ago, and one such value would set the scale of the graph for hours.
+#[derive(Debug, Default)]
+struct LagBound {
+    /// The server had every transaction that was committed before this time.
+    complete_at: Option<Instant>,
+    /// The value of `complete_at` at the last interruption.
+    interrupted_at: Option<Instant>,
+}
+
+impl LagBound {
+    fn lag(&mut self, now: Instant, server: &ServerState) -> Option<Duration> {
+        if server.is_writable() {
+            self.complete_at = Some(now);
+        }
+        let Some(reported_us) = server.replication.as_ref().and_then(|replication| replication.lag_us) else {
+            self.interrupted_at = self.complete_at;
+            return None;
+        };
+        let most = self.interrupted_at.map_or(Duration::MAX, |at| now.saturating_duration_since(at));
+        let lag = Duration::from_micros(reported_us).min(most);
+        self.complete_at = now.checked_sub(lag);
+        Some(lag)
+    }
 }
 
 impl Samples {
     pub(super) fn new(now: Instant) -> Samples {
-        Samples { done: VecDeque::new(), current: Sample::default(), began: now, before: None, last: None }
+        Samples {
+            done: VecDeque::new(),
+            current: Sample::default(),
+            began: now,
+            before: None,
+            last: None,
+            lag: LagBound::default(),
+        }
     }
 
     /// Adds an observation to the current sample.
     pub(crate) fn take(&mut self, now: Instant, server: &ServerState) {
         self.advance(now);
-        let executed = server.executed.count();
-        let count = Count { server: server.server_uuid, executed, at: now };
-        // Restart the count after a rebuild or rewind has changed the executed set.
-        let goes_on = |before: &Count| before.server == count.server && before.executed <= executed;
-        self.before = self.before.filter(goes_on).or(Some(count));
-        self.last = Some(count);
+        self.count_commits(now, server);
         self.current.connections = self.current.connections.max(server.connections);
-        let lag = server.replication.as_ref().and_then(|replication| replication.lag_us);
-        let lag = lag.map(|us| u32::try_from(us / 1000).unwrap_or(u32::MAX));
-        self.current.lag_ms = self.current.lag_ms.max(lag);
+        let lag_ms = self.lag.lag(now, server).map(|lag| u32::try_from(lag.as_millis()).unwrap_or(u32::MAX));
+        self.current.lag_ms = self.current.lag_ms.max(lag_ms);
+    }
+
+    /// A rebuild or a rewind changes the executed set without commits, and the count then begins again. Afterwards the
+    /// server is read-only and does not apply, even if its set has only grown.
+    fn count_commits(&mut self, now: Instant, server: &ServerState) {
+        let count = Count { server: server.server_uuid, executed: server.executed.clone(), at: now };
+        let applies = server.replication.as_ref().is_some_and(|replication| replication.applier_running);
+        let goes_on =
+            |before: &Count| before.server == count.server && count.executed.contains_set(&before.executed);
+        if !(server.is_writable() || applies) || !self.before.as_ref().is_some_and(goes_on) {
+            self.before = Some(count.clone());
+        }
+        self.last = Some(count);
     }
 
     /// Closes the elapsed intervals. An interval without observations gives an empty sample.
@@ -76,9 +117,9 @@ impl Samples {
 
     /// Transactions a second since the sample before.
     fn speed(&self) -> Option<f32> {
-        let (before, last) = (self.before?, self.last?);
+        let (before, last) = (self.before.as_ref()?, self.last.as_ref()?);
         let seconds = last.at.saturating_duration_since(before.at).as_secs_f32();
-        let speed = last.executed.saturating_sub(before.executed) as f32 / seconds;
+        let speed = last.executed.count_beyond(&before.executed).at_least() as f32 / seconds;
         (seconds > 0.0).then_some((speed * 10.0).round() / 10.0)
     }
 
@@ -148,6 +189,38 @@ mod tests {
         let history = samples.history(at(130), 0);
         assert_eq!(history.connections, [Some(3), None, None, Some(3), Some(3)]);
         assert_eq!(history.commits_per_s, [None, None, None, Some(2.0), Some(0.3)]);
+    }
+
+    fn replica(executed: u64, lag_ms: Option<u64>) -> ServerState {
+        let lag_us = lag_ms.map(|ms| ms * 1000);
+        let replication = Replication { lag_us, applier_running: lag_us.is_some(), ..Replication::default() };
+        ServerState { read_only: true, replication: Some(replication), ..server(executed, 1, None) }
+    }
+
+    #[test]
+    fn a_former_primary_lags_by_no_more_than_its_absence() {
+        let begin = Instant::now();
+        let at = |seconds| begin + Duration::from_secs(seconds);
+        let mut samples = Samples::new(begin);
+        samples.take(at(1), &server(100, 1, None));
+        samples.take(at(10), &replica(100, None));
+        samples.take(at(11), &replica(100, Some(0)));
+        samples.take(at(12), &replica(100, Some(328_000)));
+        samples.take(at(31), &replica(100, Some(0)));
+        // A lag that the interruption does not rule out is recorded as it is.
+        samples.take(at(50), &replica(100, Some(40_000)));
+        assert_eq!(samples.history(at(55), 0).lag_ms, [Some(11_000), Some(40_000)]);
+    }
+
+    #[test]
+    fn the_transactions_of_a_copy_are_no_commits() {
+        let begin = Instant::now();
+        let at = |seconds| begin + Duration::from_secs(seconds);
+        let mut samples = Samples::new(begin);
+        samples.take(at(1), &replica(100, Some(0)));
+        samples.take(at(15), &replica(550, None));
+        samples.take(at(25), &replica(560, Some(0)));
+        assert_eq!(samples.history(at(26), 0).commits_per_s, [Some(1.0)]);
     }
 
     #[test]
