@@ -262,7 +262,7 @@ impl Election {
         if let Some(unfit) = leader.peers.get(&target).and_then(|peer| peer.report.unfit.clone()) {
             return refused(
                 format!("{target} may not lead: {unfit}"),
-                "repair that node (xenoncli status shows how), or name another node",
+                "resolve that (xenoncli status shows how), or name another node",
             );
         }
         if config.is_extra_voter(&target) {

@@ -189,17 +189,50 @@ const NOISE: [&str; 4] = ["MY-013129", "MY-013935", "MY-011161", "[Repl]"];
 
 /// How mysqld ended, and the errors among the last lines of its log.
 fn describe_exit(record: &ExitRecord) -> String {
-    let brief = ExitRecord {
-        last_lines: record.last_lines.iter().filter(|line| explains_exit(line)).cloned().collect(),
-        log_file: None,
-        ..record.clone()
-    };
+    let mut brief = ExitRecord { log_file: None, ..record.clone() };
+    let is_clean = is_clean_shutdown(record);
+    brief.last_lines.retain(|line| !is_clean && explains_exit(line));
     let log =
         record.log_file.as_ref().map(|path| format!(" (its log: {})", path.display())).unwrap_or_default();
     format!("{brief}{log}")
 }
 
+/// The errors of a run do not explain its shutdown. Only the log shows one if the agent is not the server's parent.
+fn is_clean_shutdown(record: &ExitRecord) -> bool {
+    let logs = |text| record.last_lines.iter().any(|line| line.contains(text));
+    match (record.code, record.signal) {
+        (Some(code), _) => code == 0,
+        (None, Some(_)) => false,
+        (None, None) => {
+            let last = record.last_lines.iter().rfind(|line| !line.trim().is_empty());
+            last.is_some_and(|line| line.contains("Shutdown complete")) && !logs("Aborting")
+        }
+    }
+}
+
 fn explains_exit(line: &str) -> bool {
     let noise = NOISE.iter().any(|code| line.contains(code));
     !noise && ["[ERROR]", "got signal", "Assertion"].iter().any(|word| line.contains(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clean_shutdown_is_reported_without_earlier_errors() {
+        const OLD: &str = "[ERROR] Slave I/O: error reconnecting to master";
+        const COMPLETE: &str = "[Note] mariadbd: Shutdown complete";
+        for (code, lines, is_quoted) in [
+            (Some(0), [OLD, COMPLETE, ""], false),
+            (None, [OLD, COMPLETE, ""], false),
+            (None, [OLD, "[ERROR] Aborting", COMPLETE], true),
+            (None, [COMPLETE, OLD, ""], true),
+            (Some(1), [OLD, COMPLETE, ""], true),
+        ] {
+            let last_lines = lines.map(str::to_owned).into();
+            let text = describe_exit(&ExitRecord { code, last_lines, ..ExitRecord::default() });
+            assert_eq!(text.contains(OLD), is_quoted, "{code:?}, {lines:?}");
+        }
+    }
 }

@@ -4,7 +4,7 @@ use super::Out;
 use crate::{Action, Caller};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use xenon_api::{Call, EventKind, Reply, Request, Response};
+use xenon_api::{Call, EventKind, Refusal, Reply, Request, Response};
 
 /// The limit in characters on a logged request or answer.
 const TEXT_CHARS_MAX: usize = 500;
@@ -154,6 +154,8 @@ fn outcome_of(reply: &Reply) -> String {
     match reply {
         Reply::Ok(Response::Done { message, .. }) => format!("done: {}", single_line(message)),
         Reply::Ok(_) => "done".to_owned(),
+        // The caller repeats the request there, so it has not failed.
+        Reply::Refused(Refusal { ask: Some(node), .. }) => format!("redirected to {node}"),
         Reply::Refused(refusal) => format!("refused: {}", single_line(&refusal.what)),
     }
 }
@@ -166,12 +168,13 @@ fn single_line(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xenon_api::Refusal;
 
     #[test]
     fn formats_outcomes() {
         let refusal = Refusal::new("this node\ndoes not lead", "ask b");
-        assert_eq!(outcome_of(&Reply::Refused(refusal)), "refused: this node does not lead");
+        assert_eq!(outcome_of(&Reply::Refused(refusal.clone())), "refused: this node does not lead");
+        let redirect = Refusal { ask: Some("b:1".into()), ..refusal };
+        assert_eq!(outcome_of(&Reply::Refused(redirect)), "redirected to b:1");
         let done = Response::Done { message: "paused".into(), target: None };
         assert_eq!(outcome_of(&Reply::Ok(done)), "done: paused");
         assert_eq!(single_line(&"x".repeat(1000)).len(), TEXT_CHARS_MAX);
