@@ -100,7 +100,7 @@ async fn rebuilds_despite_immediate_service_restarts() -> Result<()> {
     let node = (leader + 1) % 3;
     story.begin_rebuild(node, None).await?;
     let job = story.rebuilt(node, REBUILT).await?;
-    let swaps = job.lines.iter().filter(|line| line.contains("S8 ")).count();
+    let swaps = job.lines.iter().filter(|line| line.contains("the old data is moved aside")).count();
     ensure!(swaps == 1, "{job:#?}");
     story.cluster.wait_all_following(2, HEALS).await?;
     drop(services);

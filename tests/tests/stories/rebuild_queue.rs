@@ -19,6 +19,7 @@ struct RebuildSpan {
 async fn rebuild_span(story: &Story, node: usize) -> Result<RebuildSpan> {
     let events = story.events(node).await?;
     let at = |text: &str| events.iter().rev().find(|event| event.text.contains(text));
+    at("S10  the copy is there").context("the line that the migration guide names")?;
     let job = story.cluster.status(node).await?.job.context("a job")?;
     Ok(RebuildSpan {
         from: at("S9  copying").context("it copied")?.unix_ms,

@@ -7,7 +7,6 @@ use crate::failure::{Failure, Outcome};
 use crate::names::Names;
 use crate::output::{self, Output, note};
 use crate::session::Session;
-use crate::status_text;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
@@ -45,7 +44,7 @@ pub(crate) async fn run(session: &Session, options: RebuildArguments, output: Ou
     };
     if options.dry_run || options.detach {
         let message = match output {
-            Output::Table => session.names().await.substitute(&status_text::plain(&message)),
+            Output::Table => session.names().await.substitute(&message),
             Output::Json => message,
         };
         return output::done(output, node, &message);
@@ -123,7 +122,7 @@ impl JobDisplay {
 
     fn line(&mut self, text: &str) {
         self.last_line = Instant::now();
-        let text = format!("  {}", self.names.substitute(&status_text::plain(text)));
+        let text = format!("  {}", self.names.substitute(text));
         match &self.bar {
             Some(bar) => bar.suspend(|| note(&text)),
             None => note(&text),

@@ -52,14 +52,14 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Admiss
     };
     let lines = vec![
         format!(
-            "S1-S3  donor: {}, {}{}, {} of data; {answering} member(s) answer",
+            "donor: {}, {}{}, {} of data; {answering} member(s) answer",
             best.id,
             role,
             best.lag_s.map(|lag| format!(" {lag} s behind")).unwrap_or_default(),
             bytes(facts.data_bytes),
         ),
-        format!("S3  by {}", describe_method(method, &facts)),
-        format!("S3  disk space: {} free, {} needed", bytes(space.free_bytes), bytes(needed)),
+        format!("by {}", describe_method(method, &facts)),
+        format!("disk space: {} free, {} needed", bytes(space.free_bytes), bytes(needed)),
     ];
     let DonorFacts { data_bytes, host, port, .. } = facts;
     Ok(Admission {

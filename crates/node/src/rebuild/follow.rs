@@ -36,7 +36,7 @@ impl Rebuild {
         if !follows {
             return self.end_if_stuck(cx, out);
         }
-        self.enter(cx, out, Phase::Clean, "S16-S18  this node follows again and has caught up".to_owned());
+        self.enter(cx, out, Phase::Clean, "this node follows again and has caught up".to_owned());
     }
 
     /// Returns whether the applier makes progress. A failing applier also runs briefly after each restart, so its state

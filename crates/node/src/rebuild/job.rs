@@ -16,6 +16,23 @@ pub(super) const START_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The window over which the speed is measured.
 const SPEED_WINDOW: Duration = Duration::from_secs(10);
 
+/// Numbers a line for the log as the Go tool numbered its steps. Scripts wait for lines such as
+/// "S10  the copy is there".
+pub(super) fn with_step(phase: Phase, line: &str) -> String {
+    let step = match phase {
+        Phase::Check => "S1-S3",
+        Phase::Copy => "S9",
+        Phase::Verify => "S10",
+        Phase::Stop => "S4-S7",
+        Phase::Swap => "S8",
+        Phase::Start => "S11",
+        Phase::Follow => "S12-S15",
+        Phase::Clean => "S16-S18",
+        Phase::PutBack => return line.to_owned(),
+    };
+    format!("{step}  {line}")
+}
+
 /// How far mysqld's start on the copy is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Attempt {

@@ -293,7 +293,7 @@ impl Rebuild {
     pub(crate) fn swap(&mut self, cx: &Context, out: &mut Out) {
         let donor = self.donor_name();
         let line =
-            format!("S8  mysqld is down: the old data is moved aside, the copy of {donor} takes its place");
+            format!("mysqld is down: the old data is moved aside, the copy of {donor} takes its place");
         self.enter(cx, out, Phase::Swap, line);
     }
 
@@ -413,8 +413,8 @@ impl Rebuild {
         job.verification_reported = false;
         job.attempt = Attempt::NotYet;
         (job.killed, job.may_stop, job.applied, job.replacement_reported) = (None, false, None, false);
-        job.line(line.clone());
-        out.log(EventKind::Job, line);
+        out.log(EventKind::Job, job::with_step(phase, &line));
+        job.line(line);
         self.save_journal(cx, out);
     }
 

@@ -62,7 +62,7 @@ impl Rebuild {
             PhaseOutcome::Copied(Ok(())) => {
                 // Until now the total was the donor's estimate.
                 job.progress.total = job.progress.done;
-                let line = "S10  the copy is there, and is being verified".to_owned();
+                let line = "the copy is there, and is being verified".to_owned();
                 self.enter(cx, out, Phase::Verify, line);
             }
             PhaseOutcome::Verified(Ok(old_data)) => {
@@ -85,7 +85,7 @@ impl Rebuild {
                     cx,
                     out,
                     Phase::Stop,
-                    "S4-S7  the copy is complete; mysqld is stopped, and this node votes from its files meanwhile"
+                    "the copy is complete; mysqld is stopped, and this node votes from its files meanwhile"
                         .to_owned(),
                 );
             }
@@ -100,7 +100,7 @@ impl Rebuild {
                 self.release_idle_lock(cx, out);
             }
             PhaseOutcome::Swapped(Ok(())) => {
-                let line = "S11  the copy is in place, the old data beside it; mysqld starts".to_owned();
+                let line = "the copy is in place, the old data beside it; mysqld starts".to_owned();
                 self.enter(cx, out, Phase::Start, line);
                 return Some(RebuildEffect::DataReplaced);
             }
@@ -169,8 +169,7 @@ impl Rebuild {
             }
             return false;
         }
-        let line =
-            "S12-S15  mysqld serves with the donor's data and GTID set; it follows the leader".to_owned();
+        let line = "mysqld serves with the donor's data and GTID set; it follows the leader".to_owned();
         self.enter(cx, out, Phase::Follow, line);
         true
     }
@@ -234,11 +233,11 @@ impl Rebuild {
                 job.journal.tries += 1;
                 job.progress.total = donor.data_bytes;
                 job.progress.done = 0;
-                let line = format!("S9  copying {} from {}", job::bytes(donor.data_bytes), donor.id);
+                let line = format!("copying {} from {}", job::bytes(donor.data_bytes), donor.id);
                 job.journal.donor = Some(donor);
                 job.journal.method = method;
                 for line in lines {
-                    out.log(EventKind::Job, line.clone());
+                    out.log(EventKind::Job, job::with_step(Phase::Check, &line));
                     job.line(line);
                 }
                 job.pending_answer = Some(format!("{line}; for progress: xenoncli status"));

@@ -23,7 +23,7 @@ pub(super) async fn receive(
     while let Some(piece) = incoming.next(progress_tx).await? {
         load.write(piece.to_vec()).await?;
     }
-    let line = "S10  the stream is complete; comparing each table with the donor's checksum";
+    let line = "the stream is complete; comparing each table with the donor's checksum";
     let _ = progress_tx.send(WorkProgress::Line(line.to_owned())).await;
     for note in load.finish().await? {
         let _ = progress_tx.send(WorkProgress::Line(note)).await;

@@ -167,7 +167,7 @@ async fn prepare(
     progress_tx: &ProgressSender,
 ) -> Result {
     let line = format!(
-        "S10  the stream is complete and unpacked; preparing it with {} {}",
+        "the stream is complete and unpacked; preparing it with {} {}",
         backup_tool.tool.word(),
         backup_tool.version
     );
@@ -208,7 +208,7 @@ pub(super) async fn finalize_copy(
     let scratch = ScratchOptions::new(order.mysqld.clone(), work, SCRATCH_MIB);
     let facts = xenon_backup::finalize_copy(&scratch, &copy, &position).await?;
     let line = format!(
-        "S10  a server starts on the copy: {}, {} table(s), {}",
+        "a server starts on the copy: {}, {} table(s), {}",
         server_name(&facts.version),
         facts.tables,
         xenon_plan::brief(&facts.executed)
