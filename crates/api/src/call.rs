@@ -376,6 +376,14 @@ pub enum Request {
         id: u32,
         /// The command's operation.
         operation: crate::Operation,
+        /// The step that the command is at.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        progress: Option<String>,
+    },
+    /// Asks the command that holds the claim to stop.
+    StopClaim {
+        /// Identifies the run of the command.
+        id: u32,
     },
     /// Ends the claim, if this run holds it.
     ReleaseClaim {
@@ -475,6 +483,7 @@ impl Request {
             Request::Stacks { .. } => "perf quickstack",
             Request::Rotation { .. } => "rotate",
             Request::Claim { .. } => "claim",
+            Request::StopClaim { .. } => "stop the rolling operation",
             Request::ReleaseClaim { .. } => "release claim",
             Request::Doctor { .. } => "doctor",
         }

@@ -118,4 +118,17 @@ pub struct Claim {
     pub by: String,
     /// The number of renewals. It grows as long as the command runs.
     pub renewals: u64,
+    /// The step that a rolling operation is at. Agents and commands of 0.4.0 report none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<String>,
+    /// The operator who has asked this node to stop the command. The command learns of it at its next renewal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_by: Option<String>,
+}
+
+impl Claim {
+    /// Creates a claim that has not been renewed yet.
+    pub fn new(id: u32, operation: Operation, by: impl Into<String>) -> Self {
+        Self { id, operation, by: by.into(), renewals: 0, progress: None, stopped_by: None }
+    }
 }

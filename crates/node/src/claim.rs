@@ -3,7 +3,7 @@
 //! The claim is not saved. Its holder renews it on all members, so it outlasts the restart of any one agent.
 
 use std::time::Instant;
-use xenon_api::{CLAIM_LIFETIME, Claim, Operation, Reply, Response};
+use xenon_api::{CLAIM_LIFETIME, Claim, Reply, Response};
 
 /// The last claim, and the time of its last renewal.
 #[derive(Default)]
@@ -15,17 +15,25 @@ impl ClaimSlot {
         (now < *renewed + CLAIM_LIFETIME).then_some(claim)
     }
 
-    pub(crate) fn claim(&mut self, now: Instant, id: u32, operation: Operation, by: String) -> Reply {
-        let renewals = match self.holder(now) {
-            Some(holder) if holder.id != id => {
+    pub(crate) fn claim(&mut self, now: Instant, mut claim: Claim) -> Reply {
+        if let Some(holder) = self.holder(now) {
+            if holder.id != claim.id {
                 return Reply::Ok(Response::Claimed { holder: holder.clone() });
             }
-            Some(holder) => holder.renewals + 1,
-            None => 0,
+            claim.renewals = holder.renewals + 1;
+            claim.stopped_by.clone_from(&holder.stopped_by);
+        }
+        self.0 = Some((claim.clone(), now));
+        Reply::Ok(Response::Claimed { holder: claim })
+    }
+
+    /// The claim stays until the command releases it, so that no other command begins while this one still works.
+    pub(crate) fn stop(&mut self, id: u32, by: String) -> Reply {
+        let Some((claim, _)) = self.0.as_mut().filter(|(claim, _)| claim.id == id) else {
+            return Reply::refused("that operation has ended", "see xenoncli status");
         };
-        let holder = Claim { id, operation, by, renewals };
-        self.0 = Some((holder.clone(), now));
-        Reply::Ok(Response::Claimed { holder })
+        claim.stopped_by = Some(by);
+        Reply::done(format!("the {} stops; a restart that has begun is finished", claim.operation.name()))
     }
 
     pub(crate) fn release(&mut self, id: u32) -> Reply {

@@ -58,6 +58,7 @@ impl Scope {
 enum Grant {
     Given,
     HeldBy(Claim),
+    StoppedBy(String),
     Unknown(Failure),
 }
 
@@ -65,18 +66,27 @@ enum Grant {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Held(Instant);
 
+/// The step that a command is at. Each renewal carries it to the nodes, whose dashboards show it.
+pub(crate) type Progress = watch::Sender<Option<String>>;
+
 /// One run's claim on the nodes.
 pub(crate) struct Claimant<'a, A> {
     agents: &'a A,
     scope: watch::Sender<Scope>,
     id: u32,
     operation: Operation,
+    progress: Progress,
 }
 
 impl<'a, A: Agents> Claimant<'a, A> {
     pub(crate) fn new(agents: &'a A, scope: Scope, operation: Operation) -> Self {
         let [a, b, c, d, ..] = RandomState::new().hash_one(()).to_le_bytes();
-        Self { agents, scope: watch::Sender::new(scope), id: u32::from_le_bytes([a, b, c, d]), operation }
+        let id = u32::from_le_bytes([a, b, c, d]);
+        Self { agents, scope: watch::Sender::new(scope), id, operation, progress: Progress::default() }
+    }
+
+    pub(crate) fn reporting(self, progress: Progress) -> Self {
+        Self { progress, ..self }
     }
 
     /// Makes the renewals follow a change of members. Former members stay claimed until the release.
@@ -149,7 +159,7 @@ impl<'a, A: Agents> Claimant<'a, A> {
                 () = sleep_until(held.0) => break last_reason.unwrap_or_else(|| "it was held up".to_owned()),
                 renewed = renewal => match renewed {
                     Ok(longer) => (held, last_reason) = (longer, None),
-                    Err(Shortfall { reason, has_rival: true }) => break reason,
+                    Err(Shortfall { reason, is_final: true }) => break reason,
                     Err(Shortfall { reason, .. }) => last_reason = Some(reason),
                 },
             }
@@ -168,6 +178,9 @@ impl<'a, A: Agents> Claimant<'a, A> {
             match grant {
                 Grant::Given => drop(granting.insert(node.clone())),
                 Grant::HeldBy(other) => rival = Some(Work::of_claim(&other).text),
+                Grant::StoppedBy(operator) => {
+                    return Err(Shortfall { reason: format!("{operator} has stopped it"), is_final: true });
+                }
                 Grant::Unknown(failure) => errors.push(failure.what().to_owned()),
             }
         }
@@ -176,13 +189,16 @@ impl<'a, A: Agents> Claimant<'a, A> {
         }
         let silence =
             || format!("too few voters confirm that no other command is at work ({})", errors.join("; "));
-        Err(Shortfall { has_rival: rival.is_some(), reason: rival.unwrap_or_else(silence) })
+        Err(Shortfall { is_final: rival.is_some(), reason: rival.unwrap_or_else(silence) })
     }
 
     async fn claim(&self, node: &str) -> Grant {
-        let request = Request::Claim { id: self.id, operation: self.operation };
+        let progress = self.progress.borrow().clone();
+        let request = Request::Claim { id: self.id, operation: self.operation, progress };
         match ask(self.agents, node, request, ANSWER_TIMEOUT).await {
-            Ok(Response::Claimed { holder }) if holder.id == self.id => Grant::Given,
+            Ok(Response::Claimed { holder }) if holder.id == self.id => {
+                holder.stopped_by.map_or(Grant::Given, Grant::StoppedBy)
+            }
             Ok(Response::Claimed { holder }) => Grant::HeldBy(holder),
             Ok(_) => Grant::Unknown(Failure::unexpected_response(node)),
             Err(failure) if *failure.kind() == Kind::Unsupported => Grant::Given,
@@ -198,6 +214,6 @@ impl<'a, A: Agents> Claimant<'a, A> {
 /// A round of claims without a quorum.
 struct Shortfall {
     reason: String,
-    /// Another command holds a node, and may have a quorum of restarted agents.
-    has_rival: bool,
+    /// An operator has stopped the command; or another command holds a node, and may have a quorum of restarted agents.
+    is_final: bool,
 }

@@ -11,7 +11,7 @@ use crate::storage::events::unix_ms;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
-use xenon_api::{Refusal, parse_setting};
+use xenon_api::{Refusal, Request, parse_setting};
 use xenon_operations::rolling::{DryRun, Ended, Plan, Work};
 
 /// The default timeout per server.
@@ -255,15 +255,24 @@ async fn carry_out(app: &App, who: &Who, plan: &Plan, wait: Duration) {
 }
 
 /// Cancels the operation. A server's own agent completes any step that has already started.
-pub(super) async fn stop(app: App) -> Answer {
+pub(super) async fn stop(app: App, who: Who) -> Answer {
     let keeper = &app.inner.rolling;
     let Some(work) = keeper.work().filter(|work| work.ended.is_none()) else {
-        return Err(Problem::refused(Refusal::new(
-            "no rolling operation is under way on this node",
-            "send the request to the node that runs the operation",
-        )));
+        return stop_elsewhere(&app, &who).await;
     };
     keeper.stop.notify_waiters();
     let message = format!("{} stops; a restart that has begun is finished", work.what);
     Ok(json(&Done { ok: true, node: app.inner.agent_client.me().clone(), message }))
+}
+
+/// Cancels the operation of another agent or of `xenoncli`, through its claim on this node.
+async fn stop_elsewhere(app: &App, who: &Who) -> Answer {
+    let claim = app.inner.agent_client.status().await?.claim;
+    let Some(claim) = claim.filter(|claim| claim.progress.is_some()) else {
+        return Err(Problem::refused(Refusal::new(
+            "this node knows of no rolling operation that it could stop",
+            "send the request to the node that runs the operation",
+        )));
+    };
+    app.here(Request::StopClaim { id: claim.id }, who).await
 }

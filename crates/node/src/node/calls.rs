@@ -8,7 +8,7 @@ use crate::switchover::SwitchoverRequest;
 use crate::switchover::pause::refuse_pause_end;
 use crate::switchover::site::SiteTarget;
 use crate::{Action, Caller, Context, FollowUp, ForceMajorityRequest, Newcomers, ReplyTo, SurvivorsPurpose};
-use xenon_api::{Call, PlannedSwitchover, Reply, Request, Response};
+use xenon_api::{Call, Claim, PlannedSwitchover, Reply, Request, Response};
 use xenon_election::{Member, NodeId, Request as Ask, Standing, State};
 
 impl Node {
@@ -136,7 +136,10 @@ impl Node {
                 self.recovery.comparisons.on_replicas_equal(cx, out);
                 Reply::done("the finding has ended")
             }
-            Request::Claim { id, operation } => self.claim.claim(self.now, id, operation, by),
+            Request::Claim { id, operation, progress } => {
+                self.claim.claim(self.now, Claim { progress, ..Claim::new(id, operation, by) })
+            }
+            Request::StopClaim { id } => self.claim.stop(id, by),
             Request::ReleaseClaim { id } => self.claim.release(id),
             Request::PinnedSessions => return out.act(Action::ListPinned { caller: reply }),
             Request::CancelSwitchover => return self.switchover.cancel_switchover(cx, out, reply),

@@ -5,6 +5,7 @@ use super::order::Step;
 use super::plan::Work;
 use super::upgrade;
 use crate::agents::{request_change, status_of, statuses};
+use crate::claim::Progress;
 use crate::overlap::{self, Conflicts};
 use crate::restart::{MAINTENANCE, Restarter, is_in_restart_window};
 use crate::{Agents, Answer, Failure, Outcome, SwitchedOver, Wait, leader, status, switch_over};
@@ -32,6 +33,7 @@ pub(super) struct Executor<'a, A> {
     /// Nodes that are done.
     pub(super) done: Vec<String>,
     pub(super) is_upgrade: bool,
+    pub(super) progress: Progress,
 }
 
 impl<'a, A: Agents> Executor<'a, A> {
@@ -44,11 +46,13 @@ impl<'a, A: Agents> Executor<'a, A> {
             unfit,
             done: Vec::new(),
             is_upgrade: false,
+            progress: Progress::default(),
         }
     }
 
     pub(super) async fn restart_all(&mut self, steps: &[Step]) -> Outcome {
         for step in steps {
+            self.progress.send_replace(Some(format!("{} server(s) done; now {step}", self.done.len())));
             // The agents can begin work of their own between two steps, such as a scheduled backup.
             let answers = self.poll_cluster().await;
             if let Some(refusal) = Conflicts::under_claim(Operation::Rolling, &answers).refusals.first() {

@@ -102,7 +102,7 @@ impl Plan {
         }
         let Conflicts { refusals, notes: overlaps } = Conflicts::among(operation, &answers);
         let Some(leader) = leader(&answers).cloned() else {
-            let why = diagnose(agents.local(), &answers).no_primary().map(|why| why.text);
+            let why = diagnose(agents.local(), &answers).no_primary().map(|why| why.text());
             let why = why.unwrap_or_else(|| "no primary is seen from here".to_owned());
             return Err(Failure::new(why).hint("see xenoncli status"));
         };
@@ -215,7 +215,8 @@ impl Plan {
         stop: impl Future<Output = ()> + Send,
     ) -> Ended {
         let mut work = Executor::new(agents, wait, self.leader.id.as_str(), self.unfit.clone());
-        let claimant = Claimant::new(agents, Scope::of_cluster(&self.leader), self.operation);
+        let claimant = Claimant::new(agents, Scope::of_cluster(&self.leader), self.operation)
+            .reporting(work.progress.clone());
         let claimed = async {
             let held = claimant.acquire().await?;
             let ended = tokio::select! {

@@ -63,8 +63,8 @@ impl Agents for Caller<'_> {
         status.claim.take_if(|_| Instant::now() >= *until);
         match request {
             Request::Status => return Ok(Reply::Ok(Response::Status(Box::new(status.clone())))),
-            Request::Claim { id, operation } => {
-                let new = Claim { id, operation, by: "ann".to_owned(), renewals: 0 };
+            Request::Claim { id, operation, .. } => {
+                let new = Claim::new(id, operation, "ann");
                 let holder = Claim::clone(status.claim.get_or_insert(Box::new(new)));
                 if holder.id == id {
                     *until = Instant::now() + CLAIM_LIFETIME;
@@ -163,4 +163,18 @@ async fn the_later_of_two_stops_sees_the_other_however_close_they_are() {
         let other = format!("{first} is being stopped too");
         assert!(said.contains("all commits wait") && said.contains(&other), "{delay_ms}: {said}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_on_one_node_ends_the_work() {
+    let hosts = hosts();
+    let caller = Caller::new(&hosts, [Link::Up; 3]);
+    let work = async {
+        hosts.lock().unwrap()[2].0.claim.as_mut().unwrap().stopped_by = Some("bob".to_owned());
+        sleep(CLAIM_LIFETIME).await;
+        Ok(())
+    };
+    let failure = caller.claimant().during(work).await.unwrap_err();
+    assert!(failure.what().ends_with("bob has stopped it"), "{failure}");
+    assert!(hosts.lock().unwrap().iter().all(|(status, _)| status.claim.is_none()));
 }

@@ -38,7 +38,7 @@ fn running(operation: Operation) -> Option<Vec<Answer>> {
         | Operation::Adoption
         | Operation::Resize
         | Operation::ServerStop => {
-            let claim = Claim { id: 1, operation, by: "root@db1".to_owned(), renewals: 3 };
+            let claim = Claim { renewals: 3, ..Claim::new(1, operation, "root@db1") };
             cluster(2, |status| status.claim = Some(Box::new(claim)))
         }
         Operation::MemberChange => cluster(0, |status| status.members[2].standing = Standing::Joining),

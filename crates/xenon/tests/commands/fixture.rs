@@ -102,8 +102,8 @@ fn answer(state: &mut State, request: &Request) -> Reply {
     }
     match request {
         Request::Status => Reply::Ok(Response::Status(Box::new(status.clone()))),
-        Request::Claim { id, operation } => {
-            let holder = xenon_api::Claim { id: *id, operation: *operation, by: String::new(), renewals: 0 };
+        Request::Claim { id, operation, .. } => {
+            let holder = xenon_api::Claim::new(*id, *operation, "");
             Reply::Ok(Response::Claimed { holder })
         }
         Request::Ping => Reply::Ok(Response::Pong { id: status.id.clone() }),
@@ -294,7 +294,7 @@ impl Stage {
 /// Returns the xenoncli command, isolated from this machine's environment.
 pub(crate) fn program() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_xenoncli"));
-    command.env_clear().timeout(Duration::from_secs(60));
+    command.env_clear().env("TZ", "UTC").timeout(Duration::from_secs(60));
     command
 }
 

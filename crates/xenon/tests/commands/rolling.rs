@@ -260,7 +260,7 @@ fn unexpected_primary_aborts_rolling_operation() {
 fn only_a_claim_that_is_renewed_refuses_another_rolling_operation() {
     for is_renewed in [true, false] {
         let (stage, told) = cluster();
-        let claim = Claim { id: 7, operation: Operation::Upgrade, by: "root@db3".to_owned(), renewals: 0 };
+        let claim = Claim::new(7, Operation::Upgrade, "root@db3");
         stage.agents[0].set(|status| status.claim = Some(Box::new(claim)));
         let mut looks = 0;
         stage.agents[0].script(move |_, status| {

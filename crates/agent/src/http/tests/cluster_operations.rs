@@ -24,8 +24,8 @@ fn answer(request: &Request) -> Option<Reply> {
     let node = |id: &str, is_lost| LeftOrLost { node: NodeId::new(id), is_lost, text: "as it is".to_owned() };
     let said = match request {
         Request::Status => Response::Status(Box::new(alone())),
-        Request::Claim { id, operation } => {
-            let holder = xenon_api::Claim { id: *id, operation: *operation, by: String::new(), renewals: 0 };
+        Request::Claim { id, operation, .. } => {
+            let holder = xenon_api::Claim::new(*id, *operation, "");
             Response::Claimed { holder }
         }
         Request::Events { .. } => {
@@ -179,7 +179,7 @@ async fn every_change_names_the_work_that_it_disturbs() {
     let api = api(|request| {
         let Request::Status = request else { return done(request) };
         let operation = xenon_api::Operation::Upgrade;
-        let claim = xenon_api::Claim { id: 1, operation, by: "ann".to_owned(), renewals: 0 };
+        let claim = xenon_api::Claim::new(1, operation, "ann");
         let status = NodeStatus { claim: Some(Box::new(claim)), ..alone() };
         Some(Reply::Ok(Response::Status(Box::new(status))))
     })
