@@ -18,7 +18,6 @@ mod page;
 mod paint;
 mod password;
 mod playground;
-mod position;
 mod private_file;
 mod prompt;
 mod reference;

@@ -14,6 +14,13 @@ pub(crate) fn second(unix_ms: u64) -> String {
     zoned(unix_ms).strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 
+/// `10:43`, or `2026-11-28 10:43` if that is not today.
+pub(crate) fn minute(unix_ms: u64) -> String {
+    let time = zoned(unix_ms);
+    let format = if time.date() == zoned(now_ms()).date() { "%H:%M" } else { "%Y-%m-%d %H:%M" };
+    time.strftime(format).to_string()
+}
+
 /// `2026-11-28 10:43:12.345`.
 pub(crate) fn millisecond(unix_ms: u64) -> String {
     zoned(unix_ms).strftime("%Y-%m-%d %H:%M:%S%.3f").to_string()

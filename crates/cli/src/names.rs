@@ -5,9 +5,10 @@ use crate::prompt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use xenon_api::NodeStatus;
 use xenon_config::Endpoint;
+use xenon_diagnosis::unambiguous_names;
 use xenon_election::NodeId;
 
 /// The names of a cluster and its members.
@@ -51,17 +52,8 @@ impl Names {
     }
 
     fn new(members: Vec<Member>, cluster: Option<String>) -> Self {
-        let mut by_word: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
-        for member in &members {
-            for word in [member.name.as_deref(), member.host()].into_iter().flatten() {
-                by_word.entry(word.to_ascii_lowercase()).or_default().insert(&member.id);
-            }
-        }
-        let is_clear =
-            |name: &String| by_word.get(&name.to_ascii_lowercase()).is_some_and(|ids| ids.len() == 1);
-        let named = members.iter().filter_map(|member| Some((&member.id, member.name.as_ref()?)));
-        let clear = named.filter(|(_, name)| is_clear(name)).map(|(id, name)| (id.clone(), name.clone()));
-        Self { clear: clear.collect(), members, cluster, context: None }
+        let clear = unambiguous_names(members.iter().map(|it| (it.id.as_str(), it.name.as_deref())));
+        Self { clear, members, cluster, context: None }
     }
 
     /// Creates a member list without short names.

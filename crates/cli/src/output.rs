@@ -1,11 +1,11 @@
 //! Data on standard output: a table, or one JSON object.
 
 use crate::failure::Outcome;
-use crate::position::with_native_gtids;
 use crate::table::Table;
 use crate::views::Object;
 use serde_json::json;
 use std::io::{ErrorKind, IsTerminal, Write};
+use xenon_gtid::with_native_gtids;
 
 /// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

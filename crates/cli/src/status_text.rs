@@ -1,26 +1,12 @@
 //! Formats the fields of a node's status for tables and for the Go tool's JSON.
 
 use crate::local_time;
-use xenon_api::{Maintenance, MysqlStatus, NodeStatus};
-pub(crate) use xenon_diagnosis::text::{gives, maintenance, span};
+use xenon_api::{MysqlStatus, NodeStatus};
+use xenon_diagnosis::Row;
+pub(crate) use xenon_diagnosis::text::{gives, maintenance};
 
 /// Fills the cells of a node that does not answer.
 pub(crate) const UNKNOWN: &str = "UNKNOW";
-
-/// Removes the step prefix from job messages such as `S1-S3  donor: …`. Logs keep it for Go tool scripts.
-pub(crate) fn plain(text: &str) -> String {
-    let is_rule =
-        |word: &str| word.starts_with('S') && word.chars().all(|c| c.is_ascii_digit() || "S-".contains(c));
-    let lines = text.lines().map(|line| {
-        let rest = line.trim_start();
-        let indent = line.get(..line.len() - rest.len()).unwrap_or_default();
-        match rest.split_once("  ") {
-            Some((rule, rest)) if is_rule(rule) => format!("{indent}{rest}"),
-            _ => line.to_owned(),
-        }
-    });
-    lines.collect::<Vec<_>>().join("\n")
-}
 
 /// `[ViewID:5 EpochID:2]@LEADER`.
 pub(crate) fn raft(status: &NodeStatus) -> String {
@@ -43,14 +29,11 @@ pub(crate) fn backup(status: &NodeStatus) -> String {
     text.trim().to_owned()
 }
 
-/// `maintenance until 15:00`, with the date if that is not today.
-pub(crate) fn maintenance_role(maintenance: &Maintenance) -> String {
-    let today = local_time::second(local_time::now_ms());
-    let (date, clock) = maintenance.until.split_once(' ').unwrap_or_default();
-    let clock = clock.get(..5).unwrap_or(clock);
-    match today.starts_with(date) {
-        true => format!("maintenance until {clock}"),
-        false => format!("maintenance until {date} {clock}"),
+/// Returns a row's role. A maintenance has its end in local time, with the date if that is not today.
+pub(crate) fn role(row: &Row) -> String {
+    match row.maintenance_until_unix_ms {
+        Some(until) => format!("{} until {}", row.role, local_time::minute(until)),
+        None => row.role.clone(),
     }
 }
 
@@ -132,54 +115,4 @@ pub(crate) fn last_error(mysql: &MysqlStatus) -> String {
 /// The leader that the node knows; empty when it knows none.
 pub(crate) fn leader(status: &NodeStatus) -> String {
     status.leader.as_ref().map(ToString::to_string).unwrap_or_default()
-}
-
-/// Returns the server's state: `READWRITE`, `readonly`, `no answer` or `down`.
-pub(crate) fn server(status: &NodeStatus) -> &'static str {
-    match (status.mysql.alive, status.mysql.writable) {
-        // The server is starting or hung. The warnings say which.
-        (false, _) if status.mysqld.running => "no answer",
-        (false, _) => "down",
-        (true, true) => "READWRITE",
-        (true, false) => "readonly",
-    }
-}
-
-/// Formats a replica's lag, or the reason why it is unknown. Empty for a primary.
-pub(crate) fn delay(mysql: &MysqlStatus) -> String {
-    match &mysql.replication {
-        _ if !mysql.alive || mysql.writable => String::new(),
-        Some(replication) if !replication.io_running => "not connected".to_owned(),
-        Some(replication) if !replication.sql_running => "stopped".to_owned(),
-        Some(replication) => {
-            replication.seconds_behind.map(|seconds| format!("{seconds} s")).unwrap_or_default()
-        }
-        None => "no source".to_owned(),
-    }
-}
-
-/// Transactions of the leader that a node has not executed; `None` for the leader itself, and while that is not known.
-pub(crate) fn behind(status: &NodeStatus, leader: Option<&NodeStatus>) -> Option<xenon_gtid::Count> {
-    let leader = leader.filter(|leader| status.mysql.alive && leader.id != status.id)?;
-    Some(leader.mysql.executed.count_beyond(&status.mysql.executed))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::plain;
-
-    #[test]
-    fn strips_step_prefixes() {
-        for (line, wanted) in [
-            ("S12-S15  mysqld serves", "mysqld serves"),
-            (
-                "would be rebuilt:\n  S3  by CLONE\nnothing was changed",
-                "would be rebuilt:\n  by CLONE\nnothing was changed",
-            ),
-            ("SSD  is no rule", "SSD  is no rule"),
-            ("S3 is a store", "S3 is a store"),
-        ] {
-            assert_eq!(plain(line), wanted);
-        }
-    }
 }

@@ -11,7 +11,7 @@ pub(crate) fn cluster<'a>(local: &'a str, answers: &'a [Answer]) -> Cluster<'a> 
 
 /// Returns why no server takes writes; `None` if one does, or if that is unknown.
 pub(crate) fn no_primary(local: &str, answers: &[Answer]) -> Option<String> {
-    cluster(local, answers).no_primary().map(|why| why.text)
+    cluster(local, answers).no_primary().map(|why| why.text())
 }
 
 /// The warnings below a table of `cluster …`, one a line. `local` is this host's node, whose failure is printed elsewhere.

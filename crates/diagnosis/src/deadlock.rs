@@ -28,11 +28,9 @@ impl Cluster<'_> {
         let paused = self.statuses().filter(|status| status.unfit_cause() == Some(Code::Paused));
         let node = &paused.min_by_key(|status| Some(&status.id) != best)?.id;
         let place = if node.as_str() == self.local { String::new() } else { format!(" on {node}") };
-        let text = format!(
-            "no primary: the cluster is paused, so nobody is elected; end the pause{place}: {}",
-            Command::Resume
-        );
-        Some(NoPrimary { text, remedy: Some(Remedy::new(node, Command::Resume)) })
+        let text =
+            format!("the cluster is paused, so nobody is elected; end the pause{place}: {}", Command::Resume);
+        Some(NoPrimary::because(text).with(Remedy::new(node, Command::Resume)))
     }
 
     fn decision(&self, survivors: &Survivors) -> Option<NoPrimary> {
@@ -87,10 +85,9 @@ impl Cluster<'_> {
             ),
         };
         let command = Command::ForceMajority { node: node.to_string() };
-        let text = format!(
-            "no primary: {cause}. {advice}: {command} (--dry-run in place of --confirm shows what may be lost)"
-        );
-        Some(NoPrimary { text, remedy: Some(Remedy::new(node, command)) })
+        let text =
+            format!("{cause}. {advice}: {command} (--dry-run in place of --confirm shows what may be lost)");
+        Some(NoPrimary::because(text).with(Remedy::new(node, command)))
     }
 
     /// Every choice gives up data that a survivor has, so the status recommends none of them.
@@ -100,26 +97,23 @@ impl Cluster<'_> {
             Some((node, why)) => format!("{node} has the most recent data, and may not lead: {why}"),
             None => "the data of the nodes has diverged".to_owned(),
         };
-        NoPrimary::because(format!("no primary: {cause}; for the choices: xenoncli repair --dry-run"))
+        NoPrimary::because(format!("{cause}; for the choices: xenoncli repair --dry-run"))
     }
 
     /// Explains why no primary can be forced, if the nodes' findings do not.
     fn blocked(&self, obstacle: &Obstacle) -> Option<NoPrimary> {
         match obstacle {
-            Obstacle::OnlyDelayed(node) => Some(NoPrimary {
-                text: format!("no primary: {}", advice_on(obstacle)),
-                remedy: Some(Remedy::new(node, Command::EndDelay)),
-            }),
+            Obstacle::OnlyDelayed(node) => {
+                Some(NoPrimary::because(advice_on(obstacle)).with(Remedy::new(node, Command::EndDelay)))
+            }
             Obstacle::CannotLead { node, why } => self.unfit_servers().or_else(|| {
-                let text = format!("no primary: {node} has the most recent data, and may not lead: {why}");
+                let text = format!("{node} has the most recent data, and may not lead: {why}");
                 Some(NoPrimary::because(text))
             }),
-            Obstacle::WrongSecret(_) => {
-                Some(NoPrimary::because(format!("no primary: {}", advice_on(obstacle))))
-            }
+            Obstacle::WrongSecret(_) => Some(NoPrimary::because(advice_on(obstacle))),
             Obstacle::Diverged(_) => self.unfit_servers().or_else(|| {
                 Some(NoPrimary::because(
-                    "no primary: the data of the nodes has diverged, and no node with recent data may lead",
+                    "the data of the nodes has diverged, and no node with recent data may lead",
                 ))
             }),
             _ => None,
@@ -141,11 +135,11 @@ impl Cluster<'_> {
         }
         Some(NoPrimary::because(match alive().all(|status| status.warns_of(&[Code::ApplierStopped])) {
             true => {
-                "no primary: no node may lead, because every applier has stopped on an error (see below) that no command \
+                "no node may lead, because every applier has stopped on an error (see below) that no command \
                  can repair. Bring back the old primary, or correct the \
                      cause on one node, with sql_log_bin=0, and do not skip the transaction (docs/repair/node.md)"
             }
-            false => "no primary: no node may lead; the reasons and remedies are below",
+            false => "no node may lead; the reasons and remedies are below",
         }))
     }
 
@@ -156,11 +150,11 @@ impl Cluster<'_> {
 
 fn lead_with_errant(best: &NodeStatus) -> NoPrimary {
     let text = format!(
-        "no primary: no node that answers may lead. Bring the missing nodes back. If they are lost for good, let \
+        "no node that answers may lead. Bring the missing nodes back. If they are lost for good, let \
          {} lead: xenoncli repair (its {} errant transaction(s) become the cluster's). Then \
          remove the lost nodes (xenoncli cluster remove); the others are rebuilt from it",
         best.id,
         best.errant.counted()
     );
-    NoPrimary { text, remedy: Some(Remedy::new(&best.id, Command::LeadWithErrant)) }
+    NoPrimary::because(text).with(Remedy::new(&best.id, Command::LeadWithErrant))
 }

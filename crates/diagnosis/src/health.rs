@@ -3,9 +3,9 @@
 use crate::cluster::voters;
 use crate::finding::merged;
 use crate::no_primary::STALLED_MOVE;
-use crate::{Cluster, Failover, Finding, NoPrimary, Remedy, Site, State, text};
+use crate::{Cluster, Failover, Finding, Remedy, Site, State, text};
 use serde::Serialize;
-use xenon_api::{Code, Command, Level, NodeStatus, PromotionProgress};
+use xenon_api::{Code, Command, Level, NodeStatus, Outage, PromotionProgress};
 
 /// The outage before the current primary is mentioned for this long, in seconds.
 const OUTAGE_SHOWN_S: u64 = 6 * 3_600;
@@ -28,6 +28,9 @@ pub struct Health {
     pub level: Level,
     /// The primary and its age; without a primary the reason, and what to do.
     pub text: String,
+    /// The first line of `xenoncli status`: the state, the duration of an outage, and the text.
+    #[serde(skip)]
+    pub headline: String,
     /// The command that ends an outage which needs an operator.
     pub remedy: Option<Remedy>,
     /// The outcome if the primary failed now.
@@ -77,16 +80,21 @@ impl Cluster<'_> {
         let (failover, explained) = self.failover();
         findings.extend(explained);
         let findings = merged(findings);
-        let ((state, text), remedy) = match no_primary {
-            Some(NoPrimary { text, remedy }) => ((State::NoPrimary, text), remedy),
-            None => (self.headline(&findings), None),
+        let (state, text) = match &no_primary {
+            Some(why) => (State::NoPrimary, why.text()),
+            None => self.headline(&findings),
+        };
+        let headline = match &no_primary {
+            Some(why) => why.headline(Outage::of(self.statuses())),
+            None => format!("{}: {text}", state.word()),
         };
         Health {
             ok: state.is_ok(),
             state,
             level: state.level(),
             text,
-            remedy,
+            headline,
+            remedy: no_primary.and_then(|why| why.remedy),
             failover,
             findings,
             sites: self.sites(),

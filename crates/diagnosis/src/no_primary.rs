@@ -1,8 +1,8 @@
 //! The reason why no server takes writes, and the command that ends the outage.
 
 use crate::cluster::voters;
-use crate::{Cluster, Remedy};
-use xenon_api::{Code, Command, NodeStatus, Obstacle};
+use crate::{Cluster, Remedy, State, text};
+use xenon_api::{Code, Command, NodeStatus, Obstacle, Outage};
 use xenon_election::NodeId;
 
 /// A leader's warnings that explain why it is closed, and name the way out.
@@ -12,15 +12,40 @@ pub(crate) const STALLED_MOVE: &str = "the site switchover has lost one of its t
 /// The reason why no server takes writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NoPrimary {
-    /// The message. It begins with "no primary" and includes the command.
-    pub text: String,
+    /// The cause, and what to do.
+    reason: String,
+    /// Too few voters answer to rule out a primary behind a partition.
+    is_local_view: bool,
     /// The command that an operator has to run.
     pub remedy: Option<Remedy>,
 }
 
 impl NoPrimary {
-    pub(crate) fn because(text: impl Into<String>) -> Self {
-        Self { text: text.into(), remedy: None }
+    pub(crate) fn because(reason: impl Into<String>) -> Self {
+        Self { reason: reason.into(), is_local_view: false, remedy: None }
+    }
+
+    pub(crate) fn with(self, remedy: Remedy) -> Self {
+        Self { remedy: Some(remedy), ..self }
+    }
+
+    /// Returns the message, which includes the command.
+    pub fn text(&self) -> String {
+        self.sentence("no primary", "")
+    }
+
+    /// Returns the message as the headline of `xenoncli status`.
+    pub(crate) fn headline(&self, outage: Option<&Outage>) -> String {
+        let duration = outage.map(|outage| {
+            let least = if outage.at_least { "at least " } else { "" };
+            format!(" for {least}{}", text::span(outage.for_ms / 1000))
+        });
+        self.sentence(State::NoPrimary.word(), &duration.unwrap_or_default())
+    }
+
+    fn sentence(&self, subject: &str, duration: &str) -> String {
+        let view = if self.is_local_view { " is seen from here" } else { "" };
+        format!("{subject}{view}{duration}: {}", self.reason)
     }
 }
 
@@ -39,7 +64,7 @@ impl Cluster<'_> {
             return None;
         }
         if let Some(remedy) = self.stalled_move() {
-            return Some(NoPrimary { text: format!("no primary: {STALLED_MOVE}"), remedy: Some(remedy) });
+            return Some(NoPrimary::because(STALLED_MOVE).with(remedy));
         }
         if !self.has_quorum(own) {
             let all = voters(own).count();
@@ -55,47 +80,44 @@ impl Cluster<'_> {
                     self.promotion_advice().unwrap_or_default()
                 )
             };
-            return Some(NoPrimary::because(format!(
-                "no primary is seen from here: {heard} of {all} voters answer, {needed} are needed; {advice}"
-            )));
+            let reason = format!("{heard} of {all} voters answer, {needed} are needed; {advice}");
+            return Some(NoPrimary { is_local_view: true, ..NoPrimary::because(reason) });
         }
         if let Some(leader) = self.leader() {
             if let Some(reverted) = leader.warning(Code::ImportReverted) {
-                return Some(NoPrimary::because(format!("no primary: {}", reverted.message)));
+                return Some(NoPrimary::because(reverted.message));
             }
             if leader.warns_of(&[Code::FencingBlocked]) {
                 let command = Command::SkipFencing;
                 let text = format!(
-                    "no primary: {} cannot fence the old primary. If that host is off or isolated, run: {command}",
+                    "{} cannot fence the old primary. If that host is off or isolated, run: {command}",
                     leader.id
                 );
-                return Some(NoPrimary { text, remedy: Some(Remedy::new(&leader.id, command)) });
+                return Some(NoPrimary::because(text).with(Remedy::new(&leader.id, command)));
             }
             if let Some(wait) = WAITS.iter().find_map(|code| leader.warning(*code)) {
-                let text = format!("no primary: {} leads, and waits; see below", leader.id);
+                let text = format!("{} leads, and waits; see below", leader.id);
                 let command = wait.command.filter(|command| *command != Command::Unknown);
-                return Some(NoPrimary {
-                    text,
-                    remedy: command.map(|command| Remedy::new(&leader.id, command)),
-                });
+                let remedy = command.map(|command| Remedy::new(&leader.id, command));
+                return Some(NoPrimary { remedy, ..NoPrimary::because(text) });
             }
             let missing = self.servers_missing(own).unwrap_or_default();
             return Some(NoPrimary::because(format!(
-                "no primary: {} leads, and its server does not take writes{missing}",
+                "{} leads, and its server does not take writes{missing}",
                 leader.id
             )));
         }
 
         if self.statuses().any(|status| status.warns_of(&[Code::SiteUnconfirmed])) {
-            let cause = "no primary: the voters have restarted, and another site may have been promoted";
+            let cause = "the voters have restarted, and another site may have been promoted";
             if let Err(obstacle) = self.ensure_one_secret() {
                 return Some(NoPrimary::because(format!("{cause}; {}", advice_on(&obstacle))));
             }
             if let Some(remedy) = self.statuses().find_map(|status| self.site_confirmation(status)) {
-                return Some(NoPrimary { text: format!("{cause}; see below"), remedy: Some(remedy) });
+                return Some(NoPrimary::because(format!("{cause}; see below")).with(remedy));
             }
         }
-        let undecided = "no primary: no leader is elected; if it stays so, xenoncli explain says why";
+        let undecided = "no leader is elected; if it stays so, xenoncli explain says why";
         Some(self.deadlock().unwrap_or_else(|| NoPrimary::because(undecided)))
     }
 

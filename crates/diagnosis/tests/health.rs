@@ -642,3 +642,40 @@ fn a_member_of_a_replaced_cluster_is_told_to_join_the_new_one() {
     assert_eq!(remedies(&[2], true), [""; 2]);
     assert_eq!(remedies(&[1, 2], false), [""; 2], "the old cluster can still elect");
 }
+
+#[test]
+fn a_row_has_the_role_and_the_level_of_the_worst_finding() {
+    use xenon_api::{Level, Maintenance};
+    type Change = fn(&mut NodeStatus);
+    let stopped_in_maintenance: Change = |it| {
+        (it.mysqld.running, it.mysql.alive) = (false, false);
+        let (until, by) = (String::new(), String::new());
+        it.maintenance = vec![Maintenance { node: it.id.clone(), until_unix_ms: 7, until, by }];
+    };
+    let table: [(Change, [&str; 3], Level, Option<&str>); 4] = [
+        (|_| {}, ["replica", "readonly", ""], Level::Ok, None),
+        (
+            |it| it.mysql.replication.as_mut().unwrap().io_running = false,
+            ["replica", "readonly", "not connected"],
+            Level::Warn,
+            None,
+        ),
+        (
+            |it| (it.mysql.alive, it.unfit) = (false, Some("its mysqld does not answer".to_owned())),
+            ["replica", "no answer", ""],
+            Level::Error,
+            Some("its mysqld does not answer"),
+        ),
+        (stopped_in_maintenance, ["maintenance", "down", ""], Level::Unknown, Some("it is in maintenance")),
+    ];
+    for (change, cells, level, cannot_lead) in table {
+        let mut statuses = cluster(3);
+        change(&mut statuses[1]);
+        let nodes = statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) });
+        let cluster = Cluster::new("n0:1", nodes.collect());
+        let row = cluster.rows(&cluster.health()).remove(1);
+        assert_eq!([row.role.as_str(), row.server.word(), row.lag.as_str()], cells);
+        assert_eq!(json!(row.server), row.server.word());
+        assert_eq!((row.level, row.cannot_lead.as_deref()), (level, cannot_lead), "{cells:?}");
+    }
+}

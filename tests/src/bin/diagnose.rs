@@ -1,8 +1,8 @@
-//! Runs the real health function for the dashboard's stand-in agent. Reads the `nodes` of `GET /api/v1/cluster` from
-//! standard input, and prints the `health` that the first node would report.
+//! Runs the real diagnosis for the dashboard's stand-in agent. Reads the `nodes` of `GET /api/v1/cluster` from
+//! standard input, and prints the `health` and the `rows` that the first node would report.
 
 use anyhow::{Context, Result};
-use serde_json::Value;
+use serde_json::{Value, json};
 use xenon_api::NodeStatus;
 use xenon_diagnosis::{Cluster, Node, Silence};
 
@@ -22,5 +22,7 @@ fn main() -> Result<()> {
         })
         .collect();
     let local = nodes.first().context("the list of nodes is empty")?.id;
-    Ok(serde_json::to_writer(std::io::stdout(), &Cluster::new(local, nodes).health())?)
+    let cluster = Cluster::new(local, nodes);
+    let health = cluster.health();
+    Ok(serde_json::to_writer(std::io::stdout(), &json!({"rows": cluster.rows(&health), "health": health}))?)
 }

@@ -25,7 +25,10 @@ impl Default for HealthCache {
 }
 
 impl App {
-    pub(super) fn health_of(&self, answers: &[(NodeId, Result<NodeStatus, Problem>)]) -> Health {
+    pub(super) fn diagnose<'a>(
+        &'a self,
+        answers: &'a [(NodeId, Result<NodeStatus, Problem>)],
+    ) -> Cluster<'a> {
         let silence = |problem: &Problem| {
             problem.silence.as_deref().cloned().unwrap_or_else(|| Silence::Other(problem.detail.clone()))
         };
@@ -34,7 +37,6 @@ impl App {
             .map(|(id, status)| Node { id: id.as_str(), status: status.as_ref().map_err(silence) });
         Cluster::new(self.inner.agent_client.me().as_str(), nodes.collect())
             .in_containers(xenon_host::in_container())
-            .health()
     }
 
     /// Returns a recent result. Concurrent callers share one query.
@@ -45,7 +47,7 @@ impl App {
         if let Some((_, health)) = recent {
             return health;
         }
-        let health = self.all_statuses("http").await.map(|answers| self.health_of(&answers));
+        let health = self.all_statuses("http").await.map(|answers| self.diagnose(&answers).health());
         cache.latest.send_replace(Some((Instant::now(), health.clone())));
         health
     }

@@ -20,6 +20,7 @@ mod limits;
 mod listen;
 mod maintenance;
 mod metrics;
+mod native_gtids;
 #[cfg(test)]
 mod openapi;
 mod problem;

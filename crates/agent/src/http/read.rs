@@ -11,7 +11,7 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use xenon_api::{History, MemberStatus, NodeStatus, Outage, ReportHead, Request, Response as AgentResponse};
-use xenon_diagnosis::Health;
+use xenon_diagnosis::{Health, Row};
 use xenon_election::NodeId;
 
 /// The caller's name in calls that are not logged.
@@ -37,6 +37,8 @@ pub(crate) struct Cluster {
 pub(crate) struct ClusterNode {
     #[cfg_attr(test, schemars(with = "String"))]
     pub(crate) id: NodeId,
+    /// The node as `xenoncli status` shows it.
+    pub(crate) row: Row,
     /// The error, if the node did not answer.
     pub(crate) error: Option<String>,
     /// The status, if the node answered.
@@ -128,11 +130,13 @@ pub(super) async fn node_status(app: App, Node(id): Node) -> Answer {
 
 pub(super) async fn cluster(app: App) -> Answer {
     let answers = app.all_statuses(WHO).await?;
-    let health = app.health_of(&answers);
+    let diagnosed = app.diagnose(&answers);
+    let health = diagnosed.health();
+    let rows = diagnosed.rows(&health);
     let outage = Outage::of(answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())).cloned();
-    let nodes = answers.into_iter().map(|(id, answer)| match answer {
-        Ok(status) => ClusterNode { id, error: None, status: Some(status) },
-        Err(why) => ClusterNode { id, error: Some(why.detail), status: None },
+    let nodes = answers.into_iter().zip(rows).map(|((id, answer), row)| match answer {
+        Ok(status) => ClusterNode { id, row, error: None, status: Some(status) },
+        Err(why) => ClusterNode { id, row, error: Some(why.detail), status: None },
     });
     Ok(json(&Cluster { health, nodes: nodes.collect(), outage, rolling: app.inner.rolling.work() }))
 }

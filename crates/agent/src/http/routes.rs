@@ -3,13 +3,13 @@
 use super::guard::{self, Access};
 use super::problem::Problem;
 use super::{
-    App, change, compat, doctor, event_search, events, health, maintenance, metrics, read, rolling,
-    server_admin, ui,
+    App, change, compat, doctor, event_search, events, health, maintenance, metrics, native_gtids, read,
+    rolling, server_admin, ui,
 };
 use axum::Router;
 use axum::handler::Handler;
 use axum::http::{HeaderValue, header};
-use axum::middleware::from_fn_with_state;
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 
@@ -139,6 +139,7 @@ pub(super) fn router(app: App) -> Router {
         .fallback(|| async {
             Problem::not_found("there is nothing at this path", "GET /api/v1/openapi.json lists the routes")
         })
+        .layer(from_fn(native_gtids::convert))
         .layer(from_fn_with_state(app.clone(), guard::common_checks))
         .with_state(app)
 }

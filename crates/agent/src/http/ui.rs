@@ -29,8 +29,8 @@ assets! {
     JS "api.js"
     JS "dom.js"
     JS "events.js"
+    JS "fields.js"
     JS "format.js"
-    JS "gtid.js"
     JS "head.js"
     JS "live.js"
     JS "login.js"
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn referenced_assets_exist() {
         for (name, kind, _) in ASSETS.iter().filter(|(_, kind, _)| [HTML, JS].contains(kind)) {
-            let (before, after) = if *kind == HTML { ("=\"/ui/", '"') } else { (" from './", '\'') };
+            let (before, after) = if *kind == HTML { ("=\"ui/", '"') } else { (" from './", '\'') };
             for part in text(name).split(before).skip(1) {
                 text(part.split(after).next().expect("a name"));
             }

@@ -128,7 +128,7 @@ fn ready_leader<'a>(
     }
     let obstacle = |text: String| Obstacle { text, is_work: false };
     let Some(leader) = leader(answers) else {
-        let why = diagnose(node, answers).no_primary().map(|why| why.text);
+        let why = diagnose(node, answers).no_primary().map(|why| why.text());
         return Err(obstacle(why.unwrap_or_else(|| "no primary is seen from here".to_owned())));
     };
     let leads = leader.id.as_str() == node;

@@ -28,9 +28,9 @@ pub async fn confirm(agents: &impl Agents, voter: &str) -> Outcome<NodeStatus> {
     let has_primary = async || {
         let answers = agents.cluster().await;
         if let Some(outage) = diagnose(agents.local(), &answers).no_primary()
-            && outage.remedy.is_some_and(|next| !matches!(next.command, Command::PromoteSite { .. }))
+            && outage.remedy.as_ref().is_some_and(|next| !matches!(next.command, Command::PromoteSite { .. }))
         {
-            let what = format!("the voters no longer wait, but there is still {}", outage.text);
+            let what = format!("the voters no longer wait, but there is still {}", outage.text());
             return Err(Failure::new(what).hint("take the next step: xenoncli repair"));
         }
         let primary = leader(&answers).filter(|leader| leader.takes_writes()).cloned();

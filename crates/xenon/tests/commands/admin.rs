@@ -299,7 +299,7 @@ fn one_frame_of_the_live_view() {
     }
     assert!(!outcome.out.contains('\x1b'));
     stage.stop(1);
-    assert!(stage.run(0, "top --once").out.contains("UNKNOW"));
+    assert!(stage.run(0, "top --once").out.contains(&format!("{}  NODE DOWN", stage.ids()[1])));
     assert!(stage.run(0, "top --output json").json()["status"].is_array());
     stage.stop(0);
     let outcome = stage.run(0, "top --once");

@@ -15,6 +15,8 @@ use xenon_election::Rejoin;
 use xenon_gtid::GtidSet;
 
 const SERVER: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
+/// 2099-11-29 15:00 +01:00, which the table shows in the time zone of `xenoncli`.
+const MAINTENANCE_END_MS: u64 = 4_099_644_000_000;
 
 fn set(last: u64) -> GtidSet {
     format!("{SERVER}:1-{last},{CLUSTER}:1-5").parse().unwrap()
@@ -303,7 +305,7 @@ fn maintenance_of_a_server_that_is_needed() {
         status.mysqld.monitor = false;
         status.maintenance = vec![Maintenance {
             node: other,
-            until_unix_ms: u64::MAX,
+            until_unix_ms: MAINTENANCE_END_MS,
             until: "2099-11-29 15:00:00 +01:00".to_owned(),
             by: "root@db1".to_owned(),
         }];
@@ -401,7 +403,7 @@ fn maintenance() {
         agent.set(|status| {
             status.maintenance = vec![Maintenance {
                 node: node.clone(),
-                until_unix_ms: u64::MAX,
+                until_unix_ms: MAINTENANCE_END_MS,
                 until: "2099-11-29 15:00:00 +01:00".to_owned(),
                 by: "root@db1".to_owned(),
             }];

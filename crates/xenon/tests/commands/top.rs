@@ -197,10 +197,11 @@ fn fits_terminal_and_quits_on_q() {
 fn shows_unreachable_node_and_exits_on_interrupt() {
     let mut stage = Stage::cluster(3);
     let mut terminal = Terminal::top(&stage, "1", 80, 24);
-    terminal.shows("three nodes", |page| page.iter().filter(|line| line.contains("FOLLOWER")).count() == 2);
+    terminal
+        .shows("three nodes", |page| page.iter().filter(|line| line.contains("  replica  ")).count() == 2);
     stage.stop(2);
     terminal.shows("one that is gone", |page| {
-        page.iter().any(|line| line.starts_with(stage.ids()[2].as_str()) && line.contains("UNKNOW"))
+        page.iter().any(|line| line.starts_with(stage.ids()[2].as_str()) && line.contains("NODE DOWN"))
     });
     terminal.press(b"\x03");
     terminal.ends();

@@ -9,7 +9,7 @@ use crate::{status_text, warnings};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use xenon_api::{Event, EventKind, Level, NodeStatus};
-use xenon_diagnosis::State;
+use xenon_diagnosis::{Row, State};
 
 /// Number of event lines when the output has no height limit.
 const EVENT_LINES: usize = 12;
@@ -22,7 +22,7 @@ pub(super) struct Frame {
     clock: String,
     /// The cluster and context names.
     title: Option<String>,
-    rows: Vec<Row>,
+    rows: Vec<Line>,
     leader: String,
     term: u64,
     state: Option<State>,
@@ -34,13 +34,13 @@ pub(super) struct Frame {
 }
 
 #[derive(Debug)]
-struct Row {
+struct Line {
     level: Level,
     cells: [String; 9],
 }
 
 /// The columns; a narrow terminal cuts off the last ones first.
-const COLUMNS: [&str; 9] = ["NODE", "STATE", "MYSQL", "BEHIND", "LAG", "ERRANT", "JOB", "SEMI-SYNC", "TERM"];
+const COLUMNS: [&str; 9] = ["NODE", "ROLE", "SERVER", "BEHIND", "LAG", "ERRANT", "JOB", "SEMI-SYNC", "TERM"];
 
 /// Counters from the previous frame, for the commit rate.
 #[derive(Debug, Default)]
@@ -64,33 +64,20 @@ impl History {
         // The first line already names a primary that has no problem.
         let headline = (!health.ok).then(|| health.text.clone());
         let failure = answers.iter().find_map(|answer| answer.status.as_ref().err().cloned());
-        let mut frame = Frame {
+        let warnings = headline.into_iter().chain(health.findings.iter().map(ToString::to_string));
+        let rows = cluster.rows(&health).into_iter().zip(&answers);
+        Frame {
             clock: jiff::Zoned::now().strftime("%H:%M:%S").to_string(),
             title: names.title(),
-            rows: Vec::new(),
+            rows: rows.map(|(row, answer)| line(row, answer.status())).collect(),
             leader: leader.map(|status| names.substitute(status.id.as_str())).unwrap_or_default(),
             term: statuses.iter().map(|status| status.view_id).max().unwrap_or(0),
             commits_per_s: leader.and_then(|leader| self.speed(leader, now)),
             state: Some(health.state),
-            warnings: headline.into_iter().chain(health.findings.iter().map(ToString::to_string)).collect(),
+            warnings: warnings.map(|text| names.substitute(&text)).collect(),
             events: events.iter().map(|event| names.substitute_all(event.clone())).collect(),
             silent: if statuses.is_empty() { failure } else { None },
-        };
-        for answer in &answers {
-            match &answer.status {
-                Ok(status) => frame.rows.push(row(status, leader)),
-                Err(_) => {
-                    let mut cells: [String; 9] = Default::default();
-                    cells[0].clone_from(&answer.id);
-                    "UNKNOW".clone_into(&mut cells[1]);
-                    frame.rows.push(Row { level: Level::Error, cells });
-                }
-            }
         }
-        for text in frame.rows.iter_mut().map(|row| &mut row.cells[0]).chain(&mut frame.warnings) {
-            *text = names.substitute(text);
-        }
-        frame
     }
 
     fn speed(&mut self, leader: &NodeStatus, now: Instant) -> Option<f64> {
@@ -106,39 +93,27 @@ impl History {
     }
 }
 
-fn row(status: &NodeStatus, leader: Option<&NodeStatus>) -> Row {
-    let mysql = &status.mysql;
-    let semi_sync = match (mysql.semi_sync_source, mysql.semi_sync_replica) {
-        (Some((true, wanted, have)), _) if mysql.writable => format!("{have} ack, {wanted} wanted"),
-        (_, Some(true)) => "acks".to_owned(),
-        _ => "-".to_owned(),
-    };
-    let is_errant = !status.errant.is_empty();
-    let job = status
-        .job
-        .as_ref()
-        .filter(|job| job.is_active())
-        .map(|job| format!("{} {} {} %", job.kind.word(), job.phase, job.percent))
-        .or_else(|| status.gives.as_ref().map(|copy| format!("donor {} %", copy.percent())));
-    let broken =
-        mysql.replication.as_ref().is_some_and(|replication| !replication.sql_running && !mysql.writable);
-    let level = match () {
-        () if !mysql.alive || is_errant || broken => Level::Error,
-        () if status.unfit.is_some() || !status.warnings.is_empty() => Level::Warn,
-        () => Level::Ok,
-    };
+fn line(row: Row, status: Option<&NodeStatus>) -> Line {
+    let role = status_text::role(&row);
     let cells = [
-        status.id.to_string(),
-        status.state.to_string(),
-        status_text::server(status).to_owned(),
-        status_text::behind(status, leader).map(xenon_gtid::Count::short).unwrap_or_default(),
-        status_text::delay(mysql),
-        if is_errant { status.errant.counted().short() } else { String::new() },
-        job.unwrap_or_default(),
-        semi_sync,
-        status.view_id.to_string(),
+        row.name.unwrap_or(row.node),
+        role,
+        row.server.word().to_owned(),
+        row.behind_text,
+        row.lag,
+        row.errant,
+        status.and_then(job).unwrap_or_default(),
+        row.semi_sync,
+        status.map(|status| status.view_id.to_string()).unwrap_or_default(),
     ];
-    Row { level, cells }
+    Line { level: row.level, cells }
+}
+
+fn job(status: &NodeStatus) -> Option<String> {
+    match status.job.as_ref().filter(|job| job.is_active()) {
+        Some(job) => Some(format!("{} {} {} %", job.kind.word(), job.phase, job.percent)),
+        None => status.gives.as_ref().map(|copy| format!("donor {} %", copy.percent())),
+    }
 }
 
 impl Frame {
@@ -262,17 +237,17 @@ mod tests {
 
     #[test]
     fn omits_empty_columns() {
-        let row = |cells: [&str; 9]| Row { level: Level::Ok, cells: cells.map(str::to_owned) };
+        let row = |cells: [&str; 9]| Line { level: Level::Ok, cells: cells.map(str::to_owned) };
         let mut frame = frame();
-        frame.rows = vec![row(["a:1", "LEADER", "READWRITE", "", "", "", "", "1 ack", "7"])];
-        frame.rows.push(row(["b:1", "FOLLOWER", "readonly", "0", "0 s", "", "", "acks", "7"]));
+        frame.rows = vec![row(["a:1", "primary", "READWRITE", "", "", "", "", "1 ack", "7"])];
+        frame.rows.push(row(["b:1", "replica", "readonly", "0", "0 s", "", "", "acks", "7"]));
         assert_eq!(
             frame.text(80, None, Paint::none())[2],
-            "NODE  STATE     MYSQL      BEHIND  LAG  SEMI-SYNC"
+            "NODE  ROLE     SERVER     BEHIND  LAG  SEMI-SYNC"
         );
         frame.rows.push(row(["c:1", "INVALID", "readonly", "0", "", "2", "", "-", "6"]));
         let lines = frame.text(80, None, Paint::none());
-        assert_eq!(lines[2], "NODE  STATE     MYSQL      BEHIND  LAG  ERRANT  SEMI-SYNC  TERM");
-        assert_eq!(lines[5], "c:1   INVALID   readonly   0            2       -          6");
+        assert_eq!(lines[2], "NODE  ROLE     SERVER     BEHIND  LAG  ERRANT  SEMI-SYNC  TERM");
+        assert_eq!(lines[5], "c:1   INVALID  readonly   0            2       -          6");
     }
 }

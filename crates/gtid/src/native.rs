@@ -3,14 +3,15 @@
 
 use std::borrow::Cow;
 
-use xenon_gtid::GtidSet;
-use xenon_gtid::mariadb::{server_of, without_terms};
+use crate::GtidSet;
+use crate::mariadb::{server_of, without_terms};
 
 /// The prefix of every encoded UUID.
 const PREFIX: &str = "6d617269-6164-6200-";
 
 /// Converts the MariaDB GTID sets in `text`. Omits term markers, because the sequence numbers include the term.
-pub(crate) fn with_native_gtids(text: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn with_native_gtids(text: &str) -> Cow<'_, str> {
     if !text.contains(PREFIX) {
         return Cow::Borrowed(text);
     }
@@ -67,7 +68,7 @@ fn positions(run: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xenon_gtid::mariadb::{set_of, uuid_of, with_terms};
+    use crate::mariadb::{set_of, uuid_of, with_terms};
 
     #[test]
     fn formats_mariadb_gtids_natively() {
