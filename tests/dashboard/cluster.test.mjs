@@ -1,12 +1,14 @@
 // The page before real agents and servers. Standard input says where they are: a line of JSON with `nodes` (id and url, the
-// primary's first), `user`, `password`, `pictures`, a folder or null, and `seen`, a file for what the report said.
+// primary's first; the last one speaks HTTPS), `tls` (a certificate and its key), `user`, `password`,
+// `pictures`, a folder or null, and `seen`, a file for what the report said.
 
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { barriers, launch, logIn, openPage } from './driver.mjs';
+import { proxy } from './proxy.mjs';
 
 const LONG = process.env.XENON_TEST_LONG === '1';
-const { nodes, user, password, pictures, seen } = JSON.parse(readFileSync(0, 'utf8'));
+const { nodes, tls, user, password, pictures, seen } = JSON.parse(readFileSync(0, 'utf8'));
 /** A real cluster on a busy machine. */
 const PATIENCE = { timeout: 40_000 };
 const began = Date.now();
@@ -19,16 +21,18 @@ async function look(node) {
   return response.json();
 }
 
+const front = await proxy(nodes[1].url, tls);
 const browser = await launch();
 try {
   await story();
 } finally {
   await browser.close();
+  front.close();
 }
 
 async function story() {
   const [primary, asked, third] = nodes;
-  const page = await openPage(browser, asked.url, { width: 1400, height: 900 });
+  const page = await openPage(browser, front.url, { width: 1400, height: 900 });
   const card = (node) => page.locator(`#topology [data-node="${node.id}"]`);
   const state = (word) => page.locator('#states').getByText(word, { exact: true });
   const picture = async (name, of = page, fullPage = false) =>
@@ -123,6 +127,25 @@ async function story() {
   await state('HEALTHY').waitFor(PATIENCE);
   say('switched over by keyboard');
 
+  await page.locator('#events').getByLabel('Steps').check();
+  await card(asked).getByRole('button', { name: asked.id }).click();
+  await page.locator('#sheet .pairs > div', { hasText: /^Executed0-\d+-\d+/ }).waitFor(PATIENCE);
+  assert.doesNotMatch(await page.locator('body').textContent(), /6d617269/);
+  await page.keyboard.press('Escape');
+  await page.locator('#events').getByLabel('Steps').uncheck();
+  say('positions are written as MariaDB writes them');
+
+  const secure = await openPage(browser, third.url);
+  await logIn(secure, { user, password });
+  await secure.getByRole('button', { name: 'Set variables…' }).click(PATIENCE);
+  await secure.getByLabel(/^Variables/).fill('max_connections=333');
+  await secure.getByRole('button', { name: /dry run/ }).click();
+  await secure.getByRole('button', { name: 'Set on all nodes' }).click(PATIENCE);
+  await secure.locator('#action').getByText('Done. max_connections set on').waitFor(PATIENCE);
+  await secure.keyboard.press('Escape');
+  await secure.locator('#events .feed', { hasText: 'live' }).waitFor(PATIENCE);
+  say('set a variable over the agent’s own TLS');
+
   // Looked at by people, and shown in the guide.
   await page
     .locator('#reports')
@@ -130,7 +153,7 @@ async function story() {
     .waitFor(PATIENCE);
   const caughtUp = () => {
     const { textContent } = document.getElementById('topology');
-    return !/lag (?!0 s)[\d.]+ s|\d\d to (fetch|apply)/.test(textContent);
+    return !/lag (?!0 s)\d+ s|Behind\d\d/.test(textContent);
   };
   await page.waitForFunction(caughtUp, null, PATIENCE);
   await page.setViewportSize({ width: 1400, height: 1010 });
@@ -140,11 +163,11 @@ async function story() {
   });
   await picture('dashboard');
 
-  if (LONG) await nightly(page, { primary, asked, third, card, state, picture });
-  assert.deepEqual(page.mistakes, []);
+  if (LONG) await nightly(page, { primary, asked, third, secure, card, state, picture });
+  assert.deepEqual([...page.mistakes, ...secure.mistakes], []);
 }
 
-async function nightly(page, { primary, asked, third, card, state, picture }) {
+async function nightly(page, { primary, asked, third, secure, card, state, picture }) {
   // The agent that is asked hangs: what is shown grows old, and says so.
   const { pid } = await look(asked);
   process.kill(pid, 'SIGSTOP');
@@ -171,8 +194,7 @@ async function nightly(page, { primary, asked, third, card, state, picture }) {
   say(`rebuild, dry run: ${await dialog.locator('.said').textContent()}`);
   await dialog.getByLabel(/Type/).fill(third.id);
   await dialog.getByRole('button', { name: /Replace the data/ }).click();
-  await dialog.getByText('Done.').waitFor(PATIENCE);
-  await dialog.getByText('It is done.').waitFor({ timeout: 120_000 });
+  await dialog.getByText(`Done. ${third.id} is rebuilt.`).waitFor({ timeout: 120_000 });
   await page.keyboard.press('Escape');
   await page.keyboard.press('Escape');
   await state('HEALTHY').waitFor({ timeout: 120_000 });
@@ -188,7 +210,21 @@ async function nightly(page, { primary, asked, third, card, state, picture }) {
   await dialog.getByText('Done.').waitFor(PATIENCE);
   await page.keyboard.press('Escape');
   await state('HEALTHY').waitFor(PATIENCE);
+  await page.locator('#events').getByText(`redirected to ${primary.id}`).first().waitFor(PATIENCE);
+  assert.equal(await page.locator('#events').getByText('refused: this node does not lead').count(), 0);
   say('paused and resumed');
+
+  await secure.getByRole('button', { name: 'Restart servers…' }).click();
+  await secure.getByRole('button', { name: /dry run/ }).click();
+  await secure.getByRole('button', { name: 'Restart in this order' }).click(PATIENCE);
+  await page.locator('#topology').getByText(/rolling operation, asked by .* restarts as a replica/).waitFor(PATIENCE);
+  await page.getByRole('button', { name: 'Stop it…' }).click();
+  await dialog.getByRole('button', { name: 'Stop it' }).click();
+  await dialog.getByText('It has stopped.').waitFor(PATIENCE);
+  await page.keyboard.press('Escape');
+  await secure.locator('#action').getByText(/has stopped it/).waitFor(PATIENCE);
+  await state('HEALTHY').waitFor(PATIENCE);
+  say('stopped a rolling restart from another node’s page');
 
   for (const [name, options] of [
     ['dark', { dark: true, width: 1400 }],

@@ -33,12 +33,15 @@ export async function logIn(page, { user, password } = LOGIN) {
 export async function openPage(
   browser,
   url,
-  { dark = false, width = 1280, height = 900, reducedMotion = 'reduce', hash = '' } = {},
+  { dark = false, width = 1280, height = 900, reducedMotion = 'reduce', hash = '', timezoneId } = {},
 ) {
   const context = await browser.newContext({
     viewport: { width, height },
     colorScheme: dark ? 'dark' : 'light',
     reducedMotion,
+    timezoneId,
+    // The tests make their own certificates.
+    ignoreHTTPSErrors: true,
   });
   const page = await context.newPage();
   page.setDefaultTimeout(10_000);

@@ -12,6 +12,7 @@ import {
   rebuilding,
   recovered,
   rolling,
+  sites,
   troubled,
   witness,
 } from './scenes.mjs';
@@ -77,6 +78,7 @@ const night = Object.entries(NIGHT).flatMap(([name, scene]) => [
 /** What is done from here with all nodes, or with one, on a wide screen and on a phone. */
 const press = (name) => async (page) => {
   await page.getByRole('button', { name }).click();
+  if (name === 'Set variables…') await page.getByLabel(/^Variables/).fill('max_connections=500');
   await page.getByRole('button', { name: /dry run/ }).click();
   await page.locator('#action .lines, #action .note').first().waitFor();
 };
@@ -109,6 +111,8 @@ const all = {
   nine: () => shoot('nine', healthy(9)),
   five: () => shoot('five', healthy(5)),
   'phone-nine': () => shoot('phone-nine', healthy(9), { width: 360, height: 740 }),
+  sites: () => shoot('sites', sites()),
+  'long-names': () => shoot('long-names', named(troubled(), 'productiondatabasefrankfurtrack17server')),
   witness: () => shoot('witness', witness(), { width: 1000 }),
   hostile: () => shoot('hostile', hostile('<img src=x onerror=alert(1)>"\'&')),
   stale: () =>

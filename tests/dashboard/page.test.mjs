@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { barriers, launch, logIn, openPage } from './driver.mjs';
+import { proxy } from './proxy.mjs';
 import {
   healthy,
   hostile,
@@ -11,10 +12,16 @@ import {
   majorityLost,
   named,
   outage,
+  PAUSE,
+  promote,
+  rebuilding,
   recovered,
   rolling,
+  sites,
   status,
+  takeOut,
   troubled,
+  warn,
   witness,
 } from './scenes.mjs';
 import { standIn } from './standin.mjs';
@@ -95,10 +102,10 @@ story('topology, table and node: who follows whom, how far behind, and what is w
   const tree = page.getByRole('list', { name: 'Who replicates from whom' });
   await card(page, first).getByText('PRIMARY').waitFor();
   assert.equal(await tree.locator(`.root > .branch > .below [data-node="${second}"]`).count(), 1);
-  await card(page, second).getByText('3,203 to apply').waitFor();
+  await card(page, second).getByText('3203 trx').waitFor();
   await card(page, third).getByText('INVALID', { exact: true }).waitFor();
   await card(page, fourth).getByRole('progressbar').waitFor();
-  await card(page, fifth).getByText('NO ANSWER', { exact: true }).waitFor();
+  await card(page, fifth).getByText('NODE DOWN', { exact: true }).waitFor();
   for (const word of ['DEGRADED', 'NODE DOWN', 'INVALID', 'ATTENTION'])
     await page.locator('#states').getByText(word, { exact: true }).waitFor();
   await page
@@ -111,7 +118,7 @@ story('topology, table and node: who follows whom, how far behind, and what is w
   await sheet.getByText('with mysqlbinlog, then: xenoncli rebuild').waitFor();
   await sheet.getByText('Why it may lead').waitFor();
   const errant = sheet.locator('.pairs > div', { hasText: 'Errant' });
-  await errant.getByText('3 transactions').waitFor();
+  await errant.getByText('3 trx').waitFor();
   await errant.getByText('show the set').click();
   await errant.locator('pre', { hasText: ':1-3' }).waitFor();
   // What was opened stays open while the numbers move on.
@@ -215,8 +222,9 @@ story('an outage: a clock from its first second, the dead primary, and the way t
   scene.cluster = outage(400).cluster;
   await states.getByRole('timer').getByText('No writes for 0 s').waitFor();
   assert.equal(await top(), before, 'the page does not move under the pointer');
-  await card(page, ids()[0]).getByText('SERVER DOWN (was PRIMARY)').waitFor();
-  await card(page, ids()[0]).getByText('193,327 trx').waitFor();
+  await card(page, ids()[0]).getByText('replica (was primary)').waitFor();
+  await card(page, ids()[0]).getByText('down', { exact: true }).waitFor();
+  await card(page, ids()[0]).getByText('193327 trx').waitFor();
   assert.equal(await page.locator('.wire.broken', { hasText: 'source is down' }).count(), 2);
   // It goes on while no answer comes.
   scene.delayMs = 3_000;
@@ -396,7 +404,7 @@ story('a page in the background stays current, and its title tells what happens'
     await new Promise((resolve) => setTimeout(resolve, 1_000));
     assert.match(await page.title(), /^HEALTHY/);
   }
-  scene.cluster.nodes[1].status.troubles = ['the disk is nearly full'];
+  warn(scene.cluster.nodes[1].status, ['disk-pressure', 'the disk is nearly full']);
   server.happen('trouble', 'the disk is nearly full');
   await until('the title tells of it', async () => /^ATTENTION/.test(await page.title()), 5_000);
 });
@@ -514,7 +522,7 @@ story('a switchover for later: planned in the dialog, shown, and called off', as
   await dialog.getByLabel(/^When/).fill(text);
   await dialog.getByLabel(/^Seconds to wait/).fill('600');
   await dialog.getByRole('button', { name: /dry run/ }).click();
-  await dialog.getByRole('button', { name: `Schedule it for ${text.replace('T', ' ')}:00` }).click();
+  await dialog.getByRole('button', { name: `Schedule it for ${text.replace('T', ' ')}` }).click();
   await dialog.getByText('Done.').waitFor();
   assert.deepEqual(changes()[0].body, { target: ids()[1], wait_ms: 600_000, at: soon.toISOString() });
   await page.keyboard.press('Escape');
@@ -544,20 +552,16 @@ story('rebuild and pause: named, confirmed, done', async (t) => {
   assert.equal(changes().length, 0);
   await dialog.getByLabel(/Type/).fill('10.0.0.3:8801');
   await go.click();
-  await dialog.getByText('Done.').waitFor();
+  await dialog.getByText('The rebuild has begun').waitFor();
   assert.deepEqual(
     changes().map((one) => [one.method, one.path, one.body]),
-    [['POST', '/api/v1/nodes/10.0.0.3%3A8801/rebuild', { force: false, dry_run: false }]],
+    [['POST', '/api/v1/nodes/10.0.0.3%3A8801/rebuild', { force: false }]],
   );
   await page.keyboard.press('Escape');
   await page.keyboard.press('Escape');
   await page.getByRole('button', { name: 'Pause…' }).click();
   await dialog.getByText('there is no failover').waitFor();
-  scene.onChange = () => {
-    scene.cluster.nodes[0].status.troubles = [
-      'the cluster is paused: nobody is elected, whatever happens (end it: xenoncli cluster resume)',
-    ];
-  };
+  scene.onChange = () => warn(scene.cluster.nodes[0].status, PAUSE);
   await dialog.getByRole('button', { name: /Pause/ }).click();
   await dialog.getByText('Done.').waitFor();
   await dialog.getByRole('button', { name: 'Close' }).click();
@@ -716,7 +720,9 @@ story('a report is a timeline, with votes, positions, and what to do; its addres
     `the longest phase has the longest bar: ${widths}`,
   );
   await sheet.getByText('denied: its position is not known').waitFor();
-  await sheet.getByText('179,123 transactions').waitFor();
+  const vote = sheet.getByRole('region', { name: 'Votes' }).getByRole('row', { name: /^10.0.0.1/ });
+  await vote.getByText('show the set').click();
+  await vote.getByText(':1-170000').waitFor();
   assert.match(page.url(), /#\/report\/4-10-0-0-1-8801$/);
   await page.keyboard.press('Escape');
   await page.goto(`${server.url}#/report/nowhere`);
@@ -809,25 +815,270 @@ story('no barriers in light, dark, on a phone, in dialogs, or when all is lost',
   assert.deepEqual(found, []);
 });
 
+const changesOf = (server) => server.asked.filter((one) => one.method !== 'GET' && !one.body?.dry_run);
+const press = (within, name) => within.getByRole('button', { name }).click();
+const overflow = (page) => page.evaluate(() => document.scrollingElement.scrollWidth - innerWidth);
+/** Waits until the page has drawn an answer that was made after this call. */
+async function redrawn(page) {
+  await page.waitForRequest((request) => request.url().endsWith('/api/v1/cluster'));
+  await page.waitForRequest((request) => request.url().endsWith('/api/v1/cluster'));
+}
+
+story('a link logs in a tab that shows the page, and a reload does not undo Log out', async (t) => {
+  const { page, server } = await shown(t, healthy(), { login: null });
+  await page.getByRole('heading', { name: 'Log in' }).waitFor();
+  await page.goto(`${server.url}#token=reading-token-0123`);
+  await page.getByText('read-only login').waitFor();
+  assert.equal(page.url(), server.url);
+  await press(page, 'Log out');
+  await page.reload();
+  await page.getByRole('heading', { name: 'Log in' }).waitFor();
+  // It also replaces another login.
+  await logIn(page);
+  await page.getByRole('button', { name: 'Pause…' }).waitFor();
+  await page.goto(`${server.url}#token=reading-token-0123`);
+  await page.getByText('read-only login').waitFor();
+});
+
+story('a removed token costs one failed login, in a link and in the tab', async (t) => {
+  const { page, server, scene } = await shown(t, healthy(), { login: null, hash: '#token=removed-token-0123' });
+  const refused = page.getByText('does not accept this login');
+  await refused.waitFor();
+  assert.equal(server.asked.length, 1);
+  await page.goto(`${server.url}#token=reading-token-0123`);
+  await page.getByText('read-only login').waitFor();
+  await page.goto(`${server.url}ui/favicon.svg`);
+  scene.noLogin = true;
+  server.asked.length = 0;
+  await page.goto(server.url);
+  await refused.waitFor();
+  assert.equal(server.asked.length, 1);
+});
+
+story('the primary shows every restorable window exactly and with its zone, and what the drills have proved', async (t) => {
+  const scene = healthy();
+  const noon = Date.UTC(2026, 5, 15, 12);
+  const backups = {
+    windows: [
+      { from_unix_ms: noon + 59_250, until_unix_ms: noon + 120_000 },
+      { from_unix_ms: noon + 3_600_000, until_unix_ms: noon + 7_200_000 },
+    ],
+    gaps: 2,
+    last_backup: { id: 'b', unix_ms: noon, bytes: 1 << 20 },
+  };
+  scene.cluster.nodes[0].status.backups = backups;
+  const { page } = await shown(t, scene, { timezoneId: 'Asia/Kolkata' });
+  const primary = card(page, ids()[0]);
+  for (const text of [
+    '2026-06-15 17:30:59.250 +05:30 to 2026-06-15 17:32:00.000 +05:30',
+    '2026-06-15 18:30:00.000 +05:30 to 2026-06-15 19:30:00.000 +05:30',
+    '2 gaps',
+    'Last backup',
+    'No scheduled drill has proved a restore.',
+  ])
+    await primary.getByText(text).waitFor();
+  backups.last_drill = { node: ids()[1], unix_ms: noon, duration_ms: 9, error: 'damaged' };
+  await primary.getByText(/^FAILED .* Last proved restore: never/).waitFor();
+});
+
+story('the list of failovers names the nodes that it lacks, and an open report follows the recovery', async (t) => {
+  const { page, scene } = await shown(t, named());
+  const [report] = scene.reports;
+  report.todo = ['10.0.0.2:8801 is still down'];
+  await page.locator('#reports button').first().click();
+  await page.locator('#sheet').getByText('db2 is still down').waitFor();
+  report.todo = [];
+  await page.locator('#sheet').getByText('Nothing to do.').waitFor();
+  await page.keyboard.press('Escape');
+  const warning = page.locator('#reports').getByText('the reports of db2 are missing');
+  const [, second] = scene.cluster.nodes;
+  const { status: before } = second;
+  Object.assign(second, { status: null, error: 'no answer within 1 s' });
+  await warning.waitFor();
+  Object.assign(second, { status: before, error: null });
+  await warning.waitFor({ state: 'detached' });
+});
+
+story('after Back, a second preview wants the name typed again', async (t) => {
+  const { page } = await shown(t, majorityLost());
+  const dialog = page.locator('#action');
+  const [name, go] = [dialog.getByLabel('Type db3 to go on'), dialog.getByRole('button', { name: 'Go on with db3' })];
+  await press(page, 'Go on without them…');
+  await press(dialog, /dry run/);
+  await name.fill('db3');
+  assert.ok(await go.isEnabled());
+  await press(dialog, 'Back');
+  await press(dialog, /dry run/);
+  assert.equal(await name.inputValue(), '');
+  assert.ok(await go.isDisabled());
+});
+
+story('a dialog sends the values that its preview names, and Back shows them again', async (t) => {
+  const { page, server } = await shown(t, healthy());
+  const dialog = page.locator('#action');
+  const field = dialog.getByLabel(/^Variables/);
+  await press(page, 'Set variables…');
+  await field.fill('max_connections=333');
+  await press(dialog, /dry run/);
+  await press(dialog, 'Back');
+  assert.equal(await field.inputValue(), 'max_connections=333');
+  // What is typed while the dry run is on its way has not been previewed.
+  const held = new Promise((resolve) => page.route('**/rolling/set', resolve, { times: 1 }));
+  await press(dialog, /dry run/);
+  await field.fill('max_connections=1');
+  await (await held).continue();
+  await dialog.locator('.request').getByText('max_connections=333').waitFor();
+  await press(dialog, 'Set on all nodes');
+  await dialog.getByText('It has begun').waitFor();
+  assert.deepEqual(changesOf(server)[0].body, { settings: ['max_connections=333'], restart: false });
+});
+
+story('a rebuild refuses a negative limit, keeps its donor in sight, and shows its progress and its true end', async (t) => {
+  const { page, server, scene } = await shown(t, named());
+  const dialog = page.locator('#action');
+  const [, donor, node] = scene.cluster.nodes;
+  const { job } = rebuilding().cluster.nodes[2].status;
+  node.status.job = { ...job, state: 'done' };
+  await press(card(page, node.id), 'db3');
+  await press(page, 'Rebuild…');
+  await dialog.getByLabel('Donor').selectOption(donor.id);
+  Object.assign(donor, { status: null, error: 'no answer within 1 s' });
+  await dialog.locator('option:checked', { hasText: 'db2 (no longer available)' }).waitFor({ state: 'attached' });
+  await dialog.getByLabel(/^Limit/).fill('-5');
+  await press(dialog, /dry run/);
+  await dialog.getByLabel(/^Limit/).fill('5');
+  await press(dialog, /dry run/);
+  await dialog.locator('.request').getByText('5 MiB/s').waitFor();
+  await dialog.getByLabel(/^Type/).fill('db3');
+  scene.onChange = () => {
+    node.status.job = job;
+  };
+  await press(dialog, /^Replace the data/);
+  await dialog.getByText('41 %').waitFor();
+  const body = { force: false, from: donor.id, throttle_mib_s: 5 };
+  const sent = server.asked.filter((one) => one.method === 'POST').map((one) => one.body);
+  assert.deepEqual(sent, [{ ...body, dry_run: true }, body]);
+  node.status.job = { ...job, state: 'cancelled' };
+  await dialog.getByRole('alert').getByText('The rebuild was cancelled.').waitFor();
+  assert.equal(await dialog.getByText('Done.').count(), 0);
+});
+
+story('a failover outdates a preview, and does not undo a switchover that is done', async (t) => {
+  const { page, scene } = await shown(t, named());
+  const dialog = page.locator('#action');
+  const go = dialog.getByRole('button', { name: 'Make db2 the primary' });
+  await press(page, 'Switch over…');
+  await press(dialog, /dry run/);
+  await go.waitFor();
+  promote(scene, 2);
+  await dialog.getByText('The leader has changed since this preview').waitFor();
+  assert.ok(await go.isDisabled());
+  await press(dialog, 'Back');
+  await press(dialog, /dry run/);
+  scene.onChange = () => promote(scene, 1);
+  await go.click();
+  await dialog.getByText('Done.').waitFor();
+  promote(scene, 0);
+  await redrawn(page);
+  assert.match(await dialog.textContent(), /Done\. db2 is the primary/);
+});
+
+story('a maintenance is not green, offers no switchover, wraps its headline, and is answered in local time', async (t) => {
+  const scene = takeOut(named(), 2);
+  Object.assign(scene.cluster.nodes[0].status, { state_uptime_s: 60 }).last_promotion.outage_ms = 11_640;
+  const { page, server } = await shown(t, scene, { timezoneId: 'Asia/Kolkata' });
+  const headline = page.locator('#states .state-line', { hasText: 'could not write for 11.6 s' });
+  assert.ok(await headline.evaluate((one) => one.scrollWidth <= one.clientWidth), 'the headline is cut');
+  assert.ok((await overflow(page)) <= 0);
+  await card(page, ids()[2]).locator('.mark.off', { hasText: 'out of service' }).waitFor();
+  await card(page, ids()[2]).getByText('2099-01-01 05:30 +05:30').waitFor();
+  const dialog = page.locator('#action');
+  await press(page, 'Switch over…');
+  assert.ok(await dialog.getByLabel('db3 it is in maintenance').isDisabled());
+  await page.keyboard.press('Escape');
+  await press(page, 'Pause…');
+  await dialog.getByLabel('For how long').selectOption('1 hour');
+  await press(dialog, /^Pause/);
+  const [, day, time] = /paused until (\S+) (\S+) \+05:30/.exec(await dialog.locator('.note.ok').textContent());
+  assert.equal(Date.parse(changesOf(server)[0].body.until), Date.parse(`${day}T${time}+05:30`));
+});
+
+story('the rolling restart of another agent shows its step, and can be stopped', async (t) => {
+  const scene = named();
+  const claim = { id: 7, operation: 'rolling', by: 'ann', renewals: 3, progress: '10.0.0.2:8801 restarts' };
+  const set = (value) => scene.cluster.nodes.forEach((node) => Object.assign(node.status, { claim: value }));
+  set(claim);
+  const { page, server } = await shown(t, scene);
+  await page.locator('#topology').getByText('rolling operation, asked by ann: db2 restarts').waitFor();
+  scene.onChange = () => set(undefined);
+  await press(page, 'Stop it…');
+  await press(page.locator('#action'), 'Stop it');
+  await page.locator('#action').getByText('It has stopped.').waitFor();
+  assert.deepEqual(changesOf(server).map((one) => [one.method, one.path]), [['DELETE', '/api/v1/rolling']]);
+});
+
+story('sites: each is described, and neither a standby node nor a witness is offered as the primary', async (t) => {
+  const { page, scene } = await shown(t, sites());
+  await page.locator('#states').getByText('HEALTHY').waitFor();
+  await page.locator('#nodes .site', { hasText: /^Site west: .*2/ }).waitFor();
+  await page.locator('#nodes').getByRole('row', { name: 'db4 standby · site west' }).waitFor();
+  await card(page, ids(5)[3]).getByText('site west').waitFor();
+  const dialog = page.locator('#action');
+  await press(page, 'Switch over…');
+  assert.ok(await dialog.getByLabel('db4 its site is not active').isDisabled());
+  assert.ok(await dialog.getByLabel('db2 0 trx behind, lag 0 s').isEnabled());
+  scene.cluster = named(witness()).cluster;
+  await until('only the best one and db2', async () => (await dialog.getByRole('radio').count()) === 2);
+  await page.keyboard.press('Escape');
+  await press(card(page, ids()[2]), 'db3');
+  await page.locator('#sheet').getByText('No warnings.').waitFor();
+  assert.equal(await page.locator('#sheet .buttons button').count(), 0);
+});
+
+story('long names fit into the page and its dialogs', async (t) => {
+  const prefix = 'productiondatabasefrankfurtrack17server';
+  const { page } = await shown(t, named(troubled(), prefix));
+  const fits = (selector) => page.locator(selector).evaluate((one) => one.scrollWidth <= one.clientWidth);
+  for (const width of [1280, 360]) {
+    await page.setViewportSize({ width, height: 800 });
+    await press(page, 'Switch over…');
+    await press(page, /dry run/);
+    await page.locator('#action .plan').waitFor();
+    assert.ok(await fits('#action'), `the dialog at ${width} px`);
+    await page.keyboard.press('Escape');
+    await press(page.locator('#nodes'), `${prefix}3`);
+    await page.locator('#sheet .pairs').first().waitFor();
+    assert.ok(await fits('#sheet'), `the sheet at ${width} px`);
+    await page.keyboard.press('Escape');
+    assert.ok((await overflow(page)) <= 0, `the page at ${width} px`);
+  }
+});
+
+story('below the prefix of a proxy, a link logs in and no link leads past the proxy', async (t) => {
+  const scene = healthy();
+  const server = await standIn(scene);
+  const front = await proxy(server.url);
+  const page = await openPage(browser, front.url, { hash: '#token=reading-token-0123' });
+  t.after(async () => {
+    await page.context().close();
+    front.close();
+    server.close();
+  });
+  await page.locator('#events .feed', { hasText: 'live' }).waitFor();
+  await press(card(page, ids()[1]), ids()[1]);
+  await page.locator('#sheet').getByText('Why it may lead').waitFor();
+  await page.keyboard.press('Escape');
+  await page.waitForURL(front.url);
+  scene.down = true;
+  await page.locator('.note.lost').waitFor();
+  assert.equal(await page.locator('#banner a').count(), 0);
+  assert.deepEqual(page.mistakes, []);
+});
+
 // They mostly wait, so some go on at a time.
 test('the page', { concurrency: 4 }, async (t) => {
   browser = await launch();
   t.after(() => browser.close());
   const wanted = new RegExp(process.env.XENON_TEST_ONLY ?? '');
   await Promise.all(stories.filter(([name]) => wanted.test(name)).map(([name, run]) => t.test(name, run)));
-});
-
-story('the primary shows the restorable window, gaps and a failed drill', async (t) => {
-  const scene = healthy();
-  const noon = Date.UTC(2026, 5, 15, 12);
-  scene.cluster.nodes[0].status.backups = {
-    windows: [{ from_unix_ms: noon, until_unix_ms: noon + 60_000 }],
-    gaps: 2,
-    last_backup: { id: 'b', unix_ms: noon, bytes: 1 << 20 },
-    last_drill: { node: ids()[1], unix_ms: noon, duration_ms: 9, error: 'damaged' },
-  };
-  const { page } = await shown(t, scene);
-  for (const text of [/2026-06-1.* to 2026-06-1/, '2 gaps', 'Last backup', /^FAILED/]) {
-    await card(page, ids()[0]).getByText(text).waitFor();
-  }
 });

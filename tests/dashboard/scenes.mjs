@@ -97,6 +97,15 @@ export function status(at, count = 3) {
   };
 }
 
+/** Gives a node its warnings, each a code and a message. */
+export function warn(one, ...warnings) {
+  one.troubles = warnings.map(([, message]) => message);
+  const severity = (code) => (code === 'disk-pressure' ? 'warning' : 'critical');
+  one.findings = warnings.map(([code, message]) => ({ code, severity: severity(code), message }));
+}
+
+export const PAUSE = ['paused', 'the cluster is paused: nobody is elected, whatever happens (end it: xenoncli cluster resume)'];
+
 export function healthy(count = 3) {
   const nodes = ids(count).map((id, at) => ({ id, error: null, status: status(at, count) }));
   return {
@@ -132,10 +141,10 @@ function rollingPlan() {
 }
 
 /** Nodes that have names: db1, db2, db3. */
-export function named(scene = healthy()) {
+export function named(scene = healthy(), prefix = 'db') {
   for (const { status: one } of scene.cluster.nodes.filter((node) => node.status)) {
     one.cluster_name = 'shop';
-    for (const [at, member] of one.members.entries()) member.name = `db${at + 1}`;
+    for (const [at, member] of one.members.entries()) member.name = `${prefix}${at + 1}`;
   }
   return scene;
 }
@@ -304,10 +313,9 @@ export function rebuilding() {
 /** Nobody is elected, whatever happens. */
 export function paused() {
   const scene = healthy();
-  const how = '(end it: xenoncli cluster resume)';
   for (const { status: one } of scene.cluster.nodes) {
-    one.troubles = [`the cluster is paused: nobody is elected, whatever happens ${how}`];
-    one.unfit = `the cluster is paused ${how}`;
+    warn(one, PAUSE);
+    Object.assign(one, { unfit: 'the cluster is paused (end it: xenoncli cluster resume)', unfit_code: 'paused' });
   }
   return scene;
 }
@@ -316,19 +324,21 @@ export function paused() {
 export function troubled() {
   const scene = healthy(5);
   const [first, second, third, fourth, fifth] = scene.cluster.nodes;
-  first.status.troubles = [
-    'DEGRADED: 10.0.0.5:8801 does not answer; commits wait for no replica',
-    'the disk of /var/lib/mysql is 97 % full; free some room, or writes will stop: xenoncli raft enablepurgebinlog',
-  ];
+  warn(
+    first.status,
+    ['degraded', 'DEGRADED: 10.0.0.5:8801 does not answer; commits wait for no replica'],
+    ['disk-pressure', 'the disk of /var/lib/mysql is 97 % full; free some room, or writes will stop: xenoncli raft enablepurgebinlog'],
+  );
   second.status.mysql.replication.seconds_behind = 42;
   second.status.mysql.executed = second.status.mysql.executed.replace('1-184203', '1-181000');
   third.status.state = 'INVALID';
   third.status.errant = `${UUIDS[2]}:1-3`;
   third.status.mysql.executed += `,${UUIDS[2]}:1-3`;
   third.status.unfit = 'it has 3 errant transactions';
-  third.status.troubles = [
+  warn(third.status, [
+    'other',
     `this node has transactions that the leader does not have: ${UUIDS[2]}:1-3; look at them with mysqlbinlog, then: xenoncli rebuild`,
-  ];
+  ]);
   Object.assign(third.status.mysql.replication, {
     io_running: false,
     sql_running: false,
@@ -363,7 +373,7 @@ export function troubled() {
 export function witness() {
   const scene = healthy(3);
   const last = scene.cluster.nodes[2].status;
-  Object.assign(last, { unfit: 'it is a witness: it votes and has no data' });
+  Object.assign(last, { unfit: 'it is a witness: it votes and has no data', unfit_code: 'never-leads' });
   last.mysql = {
     alive: false,
     writable: false,
@@ -385,6 +395,40 @@ export function witness() {
   for (const values of [samples.commits_per_s, samples.connections, samples.lag_ms]) values.fill(null);
   for (const { status: one } of scene.cluster.nodes) Object.assign(one.members[2], { priority: 0, witness: true });
   return scene;
+}
+
+/** Three voters in the site east, and two nodes that stand by in the site west. */
+export function sites() {
+  const scene = named(healthy(5));
+  for (const [at, { status: one }] of scene.cluster.nodes.entries()) {
+    one.sites = { active: 'east', lag_ms: at === 0 ? { west: 2_000 } : {} };
+    if (at >= 3) one.state = 'IDLE';
+    for (const [place, member] of one.members.entries())
+      Object.assign(member, place < 3 ? { site: 'east' } : { site: 'west', standing: 'idle', standby: true });
+  }
+  scene.cluster.nodes[0].status.mysql.semi_sync_source = [true, 1, 2];
+  return scene;
+}
+
+/** An operator has taken a node out, and has shut its server down. */
+export function takeOut(scene, at) {
+  const { id, status: out } = scene.cluster.nodes[at];
+  const maintenance = [{ node: id, until_unix_ms: Date.UTC(2099, 0, 1), until: '2099-01-01 00:00:00 +00:00', by: 'ann@db1' }];
+  for (const { status: one } of scene.cluster.nodes) one.maintenance = maintenance;
+  out.mysqld.running = false;
+  out.mysql.alive = false;
+  return scene;
+}
+
+/** Another node becomes the primary, in the next term. */
+export function promote(scene, at) {
+  const { id, status: next } = scene.cluster.nodes[at];
+  const replication = { ...next.mysql.replication, source: next.mysql.address };
+  for (const { status: one } of scene.cluster.nodes) {
+    const leads = one === next;
+    Object.assign(one, { state: leads ? 'LEADER' : 'FOLLOWER', leader: id, view_id: one.view_id + 1 });
+    Object.assign(one.mysql, { writable: leads, replication: leads ? null : replication });
+  }
 }
 
 /** Everything that is a text says this. */
@@ -423,7 +467,10 @@ export function hostile(text) {
     phases: [{ name: text, at_ms: 1, took_ms: 1 }],
   });
   const finding = { state: text, level: 'warn', severity: 'warning', code: text, nodes: [ids()[0], text], text };
-  scene.health = { ok: false, state: text, level: 'warn', text, findings: [finding] };
+  const health = { ok: false, state: text, level: 'warn', text, findings: [finding] };
+  const texts = { site: text, role: text, server: text, lag: text, position: text, errant: text, semi_sync: text };
+  const rows = scene.cluster.nodes.map(({ id }) => ({ node: id, role_code: 'replica', level: 'warn', ...texts }));
+  scene.diagnosis = { health, rows };
   scene.explain.nodes[0].why = [text];
   scene.plan = { target: text, steps: [text], hindrances: [text] };
   return scene;

@@ -28,11 +28,17 @@ const LOGINS = {
 const DIAGNOSE = process.env.XENON_DIAGNOSE ?? fileURLToPath(new URL('../../target/debug/diagnose', import.meta.url));
 const diagnosed = new Map();
 
-/** Returns the result of the agent's own health function for a scene. */
-export function healthOf(scene) {
+/** Returns the `health` and the `rows` that the agent's own code makes of a scene. */
+export function diagnose(scene) {
   const input = JSON.stringify(scene.cluster.nodes);
   if (!diagnosed.has(input)) diagnosed.set(input, JSON.parse(execFileSync(DIAGNOSE, { input, timeout: 30_000 })));
   return diagnosed.get(input);
+}
+
+/** Returns the answer to /api/v1/cluster. A scene whose statuses no agent could read brings its own `diagnosis`. */
+export function clusterOf(scene) {
+  const { health, rows } = scene.diagnosis ?? diagnose(scene);
+  return { ...scene.cluster, health, nodes: scene.cluster.nodes.map((node, at) => ({ ...node, row: rows[at] })) };
 }
 
 /**
@@ -97,7 +103,7 @@ export async function standIn(scene) {
       case '/api/v1/status':
         return send(200, scene.cluster.nodes[0].status);
       case '/api/v1/cluster':
-        return send(200, { ...scene.cluster, health: scene.health ?? healthOf(scene) });
+        return send(200, clusterOf(scene));
       case '/api/v1/history':
         return send(200, scene.history);
       case '/api/v1/explain':
@@ -113,6 +119,7 @@ export async function standIn(scene) {
         return stream(request, response);
       case '/api/v1/reports':
         return send(200, {
+          unanswered: scene.cluster.nodes.filter((node) => !node.status).map((node) => node.id),
           reports: scene.reports.map(
             ({
               evidence,

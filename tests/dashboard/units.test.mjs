@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { healthy, ids, outage, troubled, witness } from './scenes.mjs';
-import { healthOf } from './standin.mjs';
+import { healthy, ids, outage, PAUSE, troubled, warn, witness } from './scenes.mjs';
+import { clusterOf } from './standin.mjs';
 
 // A copy, beside a file that says what they are: a page needs none, and older versions of Node do.
 const copy = mkdtempSync(path.join(tmpdir(), 'xenon-ui-'));
@@ -15,24 +15,17 @@ process.on('exit', () => rmSync(copy, { recursive: true, force: true }));
 cpSync(fileURLToPath(new URL('../../crates/agent/ui/', import.meta.url)), copy, { recursive: true });
 writeFileSync(path.join(copy, 'package.json'), '{"type":"module"}');
 const load = (name) => import(pathToFileURL(path.join(copy, name)).href);
-const { count, errantBound, parse, sources, subtract, written } = await load('gtid.js');
 const { backoff, isFresh, Poller, StreamParser } = await load('live.js');
-const { derive, earlier, trees } = await load('model.js');
+const { derive, trees, update } = await load('model.js');
 const { ago, bytes, counted, duration, millis, lag, number, span, zone } = await load('format.js');
 const { outline, trends } = await load('trends.js');
 
 const A = '97a445c7-eb0a-11f1-960d-02fc00000001';
-const B = '97b3837f-eb0a-11f1-8cec-02fc00000001';
-const text = (set) =>
-  sources(set)
-    .map(({ source, intervals }) => `${source}:${intervals}`)
-    .join(',');
 
-function known(scene, at = 1_000) {
-  return new Map(scene.cluster.nodes.map(({ id, error, status }) => [id, { status, at, error: error ?? '' }]));
+function shown(scene, current = null, fresh = true) {
+  const { nodes, health } = clusterOf(scene);
+  return derive(update(new Map(), nodes, 1_000), 2_000, fresh, current, health);
 }
-
-const shown = (scene, current = null) => derive(known(scene), 2_000, true, current, healthOf(scene));
 
 test('slow answers and a page in the background are current, an agent that is silent is not', () => {
   const way = (failed, hidden) => ({ failed, hidden });
@@ -91,42 +84,6 @@ test('a poller that is started again asks anew, whatever is still on its way', a
   }
 });
 
-test('GTID sets are counted and subtracted exactly', () => {
-  assert.equal(count(parse('')), 0n);
-  assert.equal(count(parse(`${A}:1-3:5,\n${B}:7`)), 5n);
-  assert.equal(text(parse(`${A}:5:1-3:4`)), `${A}:1-5`);
-  assert.equal(text(parse(`${A.toUpperCase()}:1:tag:1-5:9`)), `${A}:1,${A}:tag:1-5:9`);
-  assert.equal(text(subtract(parse(`${A}:1-10`), parse(`${A}:3-4:9-20`))), `${A}:1-2:5-8`);
-  assert.equal(text(subtract(parse(`${A}:1-3,${B}:1`), parse(`${A}:1-3`))), `${B}:1`);
-  assert.equal(
-    text(subtract(parse(`${A}:1-9223372036854775806`), parse(`${A}:2-9223372036854775805`))),
-    `${A}:1:9223372036854775806`,
-  );
-  for (const wrong of ['x', `${A}`, `${A}:`, `${A}:1-`, `${A}:-1`, '<b>:1', null, 7, `${A}:1--2`])
-    assert.equal(parse(wrong), null, String(wrong));
-});
-
-test('subtraction agrees with counting one by one', () => {
-  const random = (() => {
-    let seed = 7;
-    return (below) => {
-      seed = (seed * 1103515245 + 12345) % 2147483648;
-      return seed % below;
-    };
-  })();
-  for (let round = 0; round < 300; round += 1) {
-    const make = () => {
-      const set = new Set();
-      for (let i = 0; i < 25; i += 1) set.add(1 + random(40));
-      return set;
-    };
-    const [a, b] = [make(), make()];
-    const set = (of) => parse(`${A}:${[...of].join(':')}`);
-    const want = [...a].filter((one) => !b.has(one)).length;
-    assert.equal(count(subtract(set(a), set(b))), BigInt(want));
-  }
-});
-
 test('a healthy cluster is a tree with its primary on top', () => {
   const cluster = shown(healthy());
   assert.equal(cluster.primary.id, ids()[0]);
@@ -135,7 +92,7 @@ test('a healthy cluster is a tree with its primary on top', () => {
     ['HEALTHY'],
   );
   assert.deepEqual(
-    cluster.nodes.map((node) => node.role),
+    cluster.nodes.map((node) => node.row.role),
     ['primary', 'replica', 'replica'],
   );
   const [tree, ...others] = trees(cluster);
@@ -144,23 +101,25 @@ test('a healthy cluster is a tree with its primary on top', () => {
     tree.below.map(({ node }) => node.id),
     ids().slice(1),
   );
-  assert.equal(cluster.nodes[1].behind.total, 0n);
+  assert.equal(cluster.nodes[1].row.behind, 0);
 });
 
-test('what the primary wrote since its replicas were observed is not what they lack', () => {
-  const before = known(healthy());
+test('a node that stops answering keeps its last status, role and position', () => {
   const scene = healthy();
-  const { status } = scene.cluster.nodes[0];
-  status.mysql.executed = status.mysql.executed.replace(/\d+$/, (last) => `${Number(last) + 72}`);
-  const now = known(scene);
-  const lacks = () => derive(now, 2_000).nodes[1].behind.fetch;
-  assert.equal(lacks(), 72n);
-  const [id] = ids();
-  now.get(id).earlier = earlier(before.get(id), status, 1_000);
-  assert.equal(lacks(), 0n);
-  assert.ok(earlier(now.get(id), status, 2_000), 'the next answer may be of the same observation');
-  now.get(id).earlier = earlier(now.get(id), status, 4_000);
-  assert.equal(lacks(), 72n, 'they have had their time');
+  const before = update(new Map(), clusterOf(scene).nodes, 1_000);
+  Object.assign(scene.cluster.nodes[1], { status: null, error: 'no answer within 1 s' });
+  const node = derive(update(before, clusterOf(scene).nodes, 2_000), 4_000).nodes[1];
+  assert.deepEqual(
+    [node.answers, node.row.role, node.formerRole, node.position, node.ageMs, node.status.id],
+    [false, 'NODE DOWN', 'replica', '193327 trx', 3_000, ids()[1]],
+  );
+});
+
+test('the position of a MariaDB server is its last GTID', () => {
+  const scene = healthy();
+  const server = (id) => `6d617269-6164-6200-0000-00000000000${id}`;
+  scene.cluster.nodes[0].status.mysql.executed = `${server(1)}:1-250,${server(2)}:1-17`;
+  assert.equal(shown(scene).nodes[0].position, '0-1-250');
 });
 
 test('everything that is wrong is said', () => {
@@ -171,13 +130,12 @@ test('everything that is wrong is said', () => {
   const [first, second, third, fourth, fifth] = cluster.nodes;
   assert.deepEqual(
     [first.level, second.level, third.level, fourth.level, fifth.level],
-    ['warn', 'warn', 'bad', 'bad', 'off'],
+    ['warn', 'warn', 'bad', 'bad', 'bad'],
   );
-  assert.equal(second.behind.total, 3_203n);
-  assert.equal(second.behind.apply, 3_203n);
-  assert.equal(third.errant, 3n);
-  assert.equal(fourth.role, 'learner');
-  assert.equal(fourth.behind, null, 'of a server that does not serve nobody knows');
+  assert.deepEqual([second.row.behind_text, second.row.lag], ['3203', '42 s']);
+  assert.equal(third.row.errant, '3');
+  assert.equal(fourth.row.role, 'REBUILDING 41 %');
+  assert.equal(fourth.row.behind, null, 'of a server that does not serve nobody knows');
   assert.equal(fifth.status, null);
 });
 
@@ -232,7 +190,7 @@ test('a primary that has died is where to look, and its replicas are not to blam
       ['SERVER DOWN', dead.id],
     ],
   );
-  assert.deepEqual([dead.serverDown, dead.wasPrimary, second.serverDown, second.level], [true, true, false, 'ok']);
+  assert.deepEqual([dead.row.server, dead.formerRole, second.row.server, second.level], ['down', 'primary', 'readonly', 'ok']);
 });
 
 test('two writable servers, no primary, a pause, and a witness', () => {
@@ -251,15 +209,14 @@ test('two writable servers, no primary, a pause, and a witness', () => {
   lost.cluster.nodes[0].status.mysql.writable = false;
   assert.match(shown(lost).states[0].text, /1 of 3 voters answer, 2 are needed/);
   const paused = healthy();
-  paused.cluster.nodes[0].status.troubles = [
-    'the cluster is paused: nobody is elected, whatever happens (end it: xenoncli cluster resume)',
-  ];
+  warn(paused.cluster.nodes[0].status, PAUSE);
+  assert.ok(shown(paused).isPaused);
   assert.deepEqual(
     shown(paused).states.map((one) => one.word),
     ['PAUSED'],
   );
   const voting = shown(witness());
-  assert.equal(voting.nodes[2].role, 'witness');
+  assert.equal(voting.nodes[2].row.role, 'witness');
   assert.deepEqual(
     voting.states.map((one) => one.word),
     ['HEALTHY'],
@@ -285,27 +242,12 @@ test('the service address is where clients may write, and nowhere else', () => {
 });
 
 test('what is not current is not shown as if it were', () => {
-  const cluster = derive(known(healthy()), 20_000, false, null, healthOf(healthy()));
+  const cluster = shown(healthy(), null, false);
   assert.deepEqual(
     cluster.states.map((one) => one.word),
     ['NOT CURRENT'],
   );
   assert.ok(cluster.nodes.every((node) => !node.current && node.level === 'off'));
-});
-
-test("gaps in MariaDB's numbers are not counted", () => {
-  const server = '6d617269-6164-6200-0000-000000000004';
-  const promoted = parse(`${server}:1-${(131073n << 40n) + 32n},${A}:2-131073`);
-  assert.equal(count(promoted), 33n);
-  assert.equal(errantBound(promoted), 'at least 1');
-  assert.equal(errantBound(parse(`${A}:1-5`)), null);
-});
-
-test('positions of MariaDB are shown as its servers write them', () => {
-  const mariadb = (domain, id) => `6d617269-6164-6200-0000-000${domain}0000000${id}`;
-  const shown = (set) => written(parse(set)).map((source) => source.text);
-  assert.deepEqual(shown(`${mariadb(0, 1)}:1-250,${mariadb(3, 2)}:7:9-12,${A}:1-5`), ['0-1-250', '3-2-7, 3-2-9 to 3-2-12']);
-  assert.deepEqual(shown(`${A}:1-5:7`), [`${A}:1-5:7`]);
 });
 
 test('sources that form a ring do not hang the page', () => {
@@ -372,8 +314,8 @@ test('numbers are written for people', () => {
     ['just now', 'just now', '10 min ago', '119 min ago', '2 h ago', '2 days ago'],
   );
   assert.deepEqual([0, 60, -210].map(zone), ['UTC', 'UTC+1', 'UTC-3:30']);
-  assert.equal(number(12_345_678_901_234_567_890n), '12,345,678,901,234,567,890');
-  assert.equal(counted(1n, 'transaction'), '1 transaction');
+  assert.equal(number(12_345_678), '12,345,678');
+  assert.equal(counted(1, 'transaction'), '1 transaction');
   assert.equal(bytes(12_884_901_888), '12.0 GiB');
   assert.equal(bytes(0), '0 B');
   assert.equal(span(3_725), '1 h 2 min');

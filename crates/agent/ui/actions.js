@@ -1,7 +1,9 @@
 // The dialog for everything that changes something: first what would happen, then a button that names it, then what came of it.
+// A preview keeps the values that it was made for, and its button sends those.
 
 import { ask, Problem } from './api.js';
 import { h, show } from './dom.js';
+import { EXACT_TEXT, inputField } from './fields.js';
 import { isNamed } from './names.js';
 import { problemLine, problemNote } from './outcome.js';
 
@@ -20,6 +22,8 @@ const CHANGE_TIMEOUT_MS = 30_000;
  * @property {'form' | 'plan' | 'done'} step
  * @property {() => StepView} form     makes the first step, to go back to
  * @property {() => StepView} view     makes the step that is shown
+ * @property {string} leadership       the leader and term for which the preview was made
+ * @property {string} typed            the name that confirms the preview
  * @property {string} working          what is waited for; empty: nothing
  * @property {Problem | null} problem
  * @property {string} result           what the agent says that it has done
@@ -36,17 +40,19 @@ export class Actions {
    *   cluster: () => Cluster,
    *   reports: () => ReportHead[],
    *   rolling: () => RollingWork | null,
+   *   askedAt: () => number,
    *   isCurrent: () => boolean,
    *   onChanged: () => void,
    *   onNotice: (level: 'ok' | 'bad', text: string) => void,
    *   onReadOnly: () => void,
-   * }} options
+   * }} options    `askedAt`: when the cluster's state was asked for, on the browser's own clock
    */
-  constructor(dialog, { cluster, reports, rolling, isCurrent, onChanged, onNotice, onReadOnly }) {
+  constructor(dialog, { cluster, reports, rolling, askedAt, isCurrent, onChanged, onNotice, onReadOnly }) {
     this.dialog = dialog;
     this.cluster = cluster;
     this.reports = reports;
     this.rolling = rolling;
+    this.askedAt = askedAt;
     this.isCurrent = isCurrent;
     this.onChanged = onChanged;
     this.onNotice = onNotice;
@@ -62,7 +68,8 @@ export class Actions {
    * @param {() => StepView} form
    */
   begin(title, form) {
-    this.change = { title, step: 'form', form, view: form, working: '', problem: null, result: '' };
+    const empty = { leadership: '', typed: '', working: '', problem: null, result: '' };
+    this.change = { title, step: 'form', form, view: form, ...empty };
     this.render();
     this.dialog.showModal();
   }
@@ -82,6 +89,8 @@ export class Actions {
         !this.isCurrent() &&
           !isDone &&
           h('p', { class: 'note bad' }, 'What this page shows is not current: the agent does not answer.'),
+        this.isOutdated() &&
+          h('p', { class: 'note bad', role: 'alert' }, 'The leader has changed since this preview. Go back, and preview again.'),
         content,
         change.problem && problemNote(change.problem),
         h('p', { class: 'working', role: 'status' }, change.working),
@@ -101,13 +110,44 @@ export class Actions {
 
   /**
    * Takes up what was typed or chosen.
-   * @template {object} Form
-   * @param {Form} form
-   * @param {Partial<Form>} values
+   * @template {string} Name
+   * @template Value
+   * @param {Record<NoInfer<Name>, Value>} form
+   * @param {Name} name
+   * @param {Value} value
    */
-  edit(form, values) {
-    Object.assign(form, values);
+  edit(form, name, value) {
+    form[name] = value;
     this.render();
+  }
+
+  /**
+   * Sends `body` as a dry run, and shows the answer as the next step.
+   * @template Plan
+   * @param {string} path
+   * @param {object} body
+   * @param {(plan: Plan) => StepView} view
+   */
+  preview(path, body, view) {
+    const leadership = this.leadership();
+    const request = { method: 'POST', body: { ...body, dry_run: true } };
+    this.send('Asking what would be done…', path, request, (change, answer) => {
+      change.step = 'plan';
+      change.leadership = leadership;
+      change.typed = '';
+      change.view = () => view(/** @type {Plan} */ (answer));
+    });
+  }
+
+  leadership() {
+    const { leader } = this.cluster();
+    return leader ? `${leader.id} in term ${leader.status?.view_id}` : '';
+  }
+
+  /** The change itself may move the leader, so a preview is not outdated while its change is under way. */
+  isOutdated() {
+    const { change } = this;
+    return change?.step === 'plan' && !change.working && change.leadership !== this.leadership();
   }
 
   /**
@@ -153,30 +193,15 @@ export class Actions {
   /**
    * The field in which somebody types which node this is about.
    * @param {string} id
-   * @param {{ name: string }} typed
    */
-  typedName(id, typed) {
-    return h(
-      'label',
-      { class: 'field' },
-      h('span', null, `Type ${id} to go on`),
-      h('input', {
-        type: 'text',
-        autocomplete: 'off',
-        autocapitalize: 'off',
-        spellcheck: 'false',
-        maxlength: 300,
-        on: { input: (event) => this.edit(typed, { name: event.currentTarget.value }) },
-      }),
-    );
+  typedName(id) {
+    const attributes = { ...EXACT_TEXT, maxlength: 300 };
+    return this.change && inputField(this, this.change, 'typed', `Type ${id} to go on`, attributes);
   }
 
-  /**
-   * @param {string} id
-   * @param {{ name: string }} typed
-   */
-  isTyped(id, typed) {
-    return isNamed(typed.name, id);
+  /** @param {string} id */
+  isTyped(id) {
+    return isNamed(this.change?.typed ?? '', id);
   }
 
   /** @param {string} selector */
@@ -190,7 +215,8 @@ export class Actions {
    * @param {() => void} run
    */
   confirm(label, run, { disabled = false, danger = true } = {}) {
-    return this.button('confirm', danger ? 'danger' : 'primary', label, run, disabled || !this.isCurrent());
+    const isBlocked = disabled || !this.isCurrent() || this.isOutdated();
+    return this.button('confirm', danger ? 'danger' : 'primary', label, run, isBlocked);
   }
 
   /**
@@ -199,7 +225,11 @@ export class Actions {
    * @param {() => void} run
    */
   next(label, run) {
-    return this.button('next', 'primary', label, run, !this.isCurrent());
+    // An invalid number or half a time reads as an empty field, which means something else.
+    const checked = () => {
+      if (this.dialog.querySelector('form')?.reportValidity()) run();
+    };
+    return this.button('next', 'primary', label, checked, !this.isCurrent());
   }
 
   back() {

@@ -1,4 +1,5 @@
-// What is asked of the agent, and how: with a login, a deadline, and an error that says what to try.
+// What is asked of the agent, and how: with a login, a deadline, and an error that says what to try. Paths are relative to the
+// page, because a reverse proxy may serve it below a prefix.
 
 /** An answer is waited for so long, milliseconds, unless said otherwise. */
 const ANSWER_TIMEOUT_MS = 5_000;
@@ -48,20 +49,21 @@ export class Problem extends Error {
 let authorization = null;
 let onLoginRefused = () => {};
 
-/** Takes up a login that the page's address brings (`#token=…`, which is sent to no server), or that this tab has kept. */
-export function restoreLogin() {
+/** Returns the login that the page's address brings (`#token=…`, which is sent to no server), and removes it from there. */
+export function takeLinkedLogin() {
   const token = /^#token=([\x21-\x7e]+)$/.exec(location.hash)?.[1];
-  if (token !== undefined) {
-    history.replaceState(null, '', location.pathname + location.search);
-    setLogin(`Bearer ${token}`, true);
-    return true;
-  }
+  if (token === undefined) return null;
+  history.replaceState(null, '', location.pathname + location.search);
+  return `Bearer ${token}`;
+}
+
+/** Returns the login that this tab has kept. */
+export function keptLogin() {
   try {
-    authorization = sessionStorage.getItem(LOGIN_KEY);
+    return sessionStorage.getItem(LOGIN_KEY);
   } catch {
-    authorization = null;
+    return null;
   }
-  return authorization !== null;
 }
 
 /**
@@ -132,7 +134,8 @@ export async function open(path, { headers, signal }) {
  */
 async function request(path, { method = 'GET', body, headers = {}, timeoutMs = null, login, signal }) {
   const header = login ?? authorization;
-  const all = { ...headers };
+  /** @type {Record<string, string>} */
+  const all = { ...headers, 'Xenon-Gtids': 'native' };
   if (header !== null) all.Authorization = header;
   if (method !== 'GET') all['Content-Type'] = 'application/json';
   const signals = [signal, timeoutMs === null ? undefined : AbortSignal.timeout(timeoutMs)];
@@ -153,7 +156,7 @@ async function request(path, { method = 'GET', body, headers = {}, timeoutMs = n
   }
   if (response.ok) return response;
   const problem = await problemOf(response);
-  if (problem.status === 401 && login === undefined) onLoginRefused();
+  if (problem.status === 401 && login === undefined && header === authorization) onLoginRefused();
   throw problem;
 }
 
@@ -206,8 +209,7 @@ async function problemOf(response) {
       ...known,
       title: text('title') || `HTTP ${response.status}`,
       detail: text('detail'),
-      // Advice to call the API is for programs: this page shows what that says.
-      hint: /\bGET \/api\//.test(text('cure')) ? '' : text('cure'),
+      hint: text('cure'),
       ask: text('ask') || null,
     });
   } catch {

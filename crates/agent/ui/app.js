@@ -1,7 +1,7 @@
 // The page as a whole: who is asked for what, what is kept of it, and when it is shown.
 
 import { Actions } from './actions.js';
-import { ask, Problem, restoreLogin, setLogin, whenLoginRefused } from './api.js';
+import { ask, keptLogin, Problem, setLogin, takeLinkedLogin, whenLoginRefused } from './api.js';
 import { byId, h, show } from './dom.js';
 import { add, eventsSection } from './events.js';
 import { nextTheme, renderBanner, renderHead, theme } from './head.js';
@@ -9,7 +9,7 @@ import { EventFeed, isFresh, Poller } from './live.js';
 import { hideLogin, showLogin } from './login.js';
 import { beginMaintenance, endMaintenance } from './maintenance.js';
 import { forceMajority, majorityNote } from './majority.js';
-import { derive, earlier, isActive, isPaused } from './model.js';
+import { derive, isActive, isWitness, update } from './model.js';
 import { learn, tell } from './names.js';
 import { nodesTable } from './nodes.js';
 import { problemLine } from './outcome.js';
@@ -20,11 +20,11 @@ import { pastOutages, reportsSection } from './reports.js';
 import { endNotice, restartServers, rollingNote, setVariables, stopRolling } from './rolling.js';
 import { openNode, openReport, Sheet } from './sheet.js';
 import { emptyState } from './state.js';
-import { cannotLead, switchOver } from './switchover.js';
+import { switchOver } from './switchover.js';
 import { topology } from './topology.js';
 
 /** @import { Cluster as ClusterAnswer, ClusterNode as NodeAnswer, Event as ClusterEvent, Histories, Reports, Session } from 'xenon-api' */
-/** @import { Cluster, ClusterNode, Known } from './model.js' */
+/** @import { Cluster, ClusterNode } from './model.js' */
 
 /** The agents are asked so often. They ask each other for it, within a second. */
 const STATUS_INTERVAL_MS = 1_000;
@@ -41,6 +41,7 @@ const TURNS = new Set(['election', 'mysqld', 'handover', 'trouble']);
 const FEEDS_MAX = 16;
 /** Notices on the page at once. */
 const NOTICES_MAX = 5;
+const LOGIN_REFUSED = 'The agent does not accept this login any more. Log in again.';
 
 /** A tree stands upright then, as it does with many replicas. */
 const narrow = matchMedia('(max-width: 760px)');
@@ -52,12 +53,13 @@ let backgroundTimer = null;
 /** @type {ReturnType<typeof setTimeout>[]} */
 let reportsTimers = [];
 
-const status = new Poller('/api/v1/cluster', {
+const status = new Poller('api/v1/cluster', {
   everyMs: STATUS_INTERVAL_MS,
   timeoutMs: ANSWER_TIMEOUT_MS,
   onAnswer: (/** @type {Partial<ClusterAnswer> | null} */ answer, { at, tookMs, role }) => {
-    if (!Array.isArray(answer?.nodes))
-      throw new Problem({ title: 'Unexpected answer', detail: 'the agent’s answer has no nodes' });
+    // Behind an address that moves, an agent of another version may answer.
+    if (!Array.isArray(answer?.nodes) || !answer.nodes.every((node) => node.row))
+      throw new Problem({ title: 'Unexpected answer', detail: 'The agent’s answer has no rows.', hint: 'reload the page' });
     if (role) state.role = role;
     state.link = { at, tookMs, problem: null };
     take(answer.nodes, at);
@@ -75,11 +77,12 @@ const status = new Poller('/api/v1/cluster', {
   },
 });
 
-const reports = new Poller('/api/v1/reports?all=true', {
+const reports = new Poller('api/v1/reports?all=true', {
   everyMs: REPORTS_INTERVAL_MS,
   timeoutMs: ANSWER_TIMEOUT_MS,
   onAnswer: (/** @type {Partial<Reports> | null} */ answer) => {
     state.reports = answer?.reports ?? [];
+    state.reportsUnanswered = answer?.unanswered ?? [];
     state.reportsProblem = null;
     draw();
     // Behind an address that moves with the primary, it is another one after a failover.
@@ -91,7 +94,7 @@ const reports = new Poller('/api/v1/reports?all=true', {
   },
 });
 
-const histories = new Poller('/api/v1/history', {
+const histories = new Poller('api/v1/history', {
   everyMs: HISTORY_INTERVAL_MS,
   timeoutMs: ANSWER_TIMEOUT_MS,
   onAnswer: (/** @type {Partial<Histories> | null} */ answer, { at }) => {
@@ -160,6 +163,7 @@ const actions = new Actions(dialog('action'), {
   cluster: () => state.cluster,
   reports: () => state.reports ?? [],
   rolling: () => state.rolling,
+  askedAt: () => state.link.at ?? 0,
   isCurrent,
   onChanged: () => {
     status.kick();
@@ -201,20 +205,12 @@ function isCurrent() {
  * @param {number} at    when they were asked for
  */
 function take(nodes, at) {
-  /** @type {Map<string, Known>} */
-  const known = new Map();
-  for (const { id, status: answer, error } of nodes) {
-    const before = state.known.get(id);
-    const executed = answer?.mysql.executed || before?.executed;
-    known.set(
-      id,
-      answer
-        ? { status: answer, at, error: '', earlier: earlier(before, answer, at), executed }
-        : { status: before?.status ?? null, at: before?.at ?? null, error: error ?? 'no answer', executed },
-    );
-  }
-  state.known = known;
-  learn(known);
+  const silent = () => [...state.known].flatMap(([id, { error }]) => (error ? [id] : [])).join();
+  const before = silent();
+  state.known = update(state.known, nodes, at);
+  // Each node keeps its own reports, so the list changes with the nodes that answer.
+  if (silent() !== before) reports.hurry();
+  learn(nodes.map(({ row }) => row));
   followOthers();
 }
 
@@ -278,7 +274,7 @@ function render() {
         past: pastOutages(state.reports ?? [], openReport),
         notes: [
           majorityNote(cluster, mayOperate() && noteButton('Go on without them…', forceMajority)),
-          rollingNote(state.rolling, mayOperate() && noteButton('Stop it…', stopRolling)),
+          rollingNote(state.rolling, cluster, mayOperate() && noteButton('Stop it…', stopRolling)),
           plannedNote(cluster, maySwitchOver() && noteButton('Call it off…', cancelSwitchover)),
         ],
         onOpen: openNode,
@@ -352,7 +348,7 @@ function changeButton(key, label, run, disabled) {
 function clusterButtons(cluster) {
   if (!maySwitchOver()) return h('span', { class: 'aside', key: 'role' }, 'read-only login');
   const off = !isCurrent() || cluster.id === null;
-  const paused = isPaused(cluster);
+  const paused = cluster.isPaused;
   const isBlocked = off || !cluster.primary || paused;
   const switchover = changeButton('switchover', 'Switch over…', () => switchOver(actions), isBlocked);
   if (!mayOperate()) return [switchover];
@@ -387,19 +383,19 @@ function noteButton(label, run) {
 
 /** @param {ClusterNode} node */
 function nodeButtons(node) {
-  if (!maySwitchOver() || !node.answers || node.role === 'witness') return [];
-  const { id, role } = node;
+  if (!maySwitchOver() || !node.answers || isWitness(node)) return [];
+  const { id, row } = node;
   const { job } = node.status;
   const off = !isCurrent();
-  const cannot = isPaused(state.cluster) || cannotLead(node) !== null;
+  const cannot = state.cluster.isPaused || Boolean(row.cannot_lead);
   return [
-    role === 'replica' &&
+    row.role_code === 'replica' &&
       changeButton('switchover', 'Make it the primary…', () => switchOver(actions, id), off || cannot),
     mayOperate() &&
       (job?.kind === 'rebuild' && isActive(job)
         ? changeButton('cancel', 'Stop its rebuild…', () => cancelRebuild(actions, id), off)
-        : role !== 'primary' && changeButton('rebuild', 'Rebuild…', () => rebuild(actions, id), off)),
-    node.maintenance
+        : row.role_code !== 'primary' && changeButton('rebuild', 'Rebuild…', () => rebuild(actions, id), off)),
+    row.role_code === 'maintenance'
       ? changeButton('maintenance', 'End maintenance…', () => endMaintenance(actions, node), off)
       : changeButton('maintenance', 'Maintenance…', () => beginMaintenance(actions, node), off),
   ];
@@ -420,11 +416,14 @@ function renderControls() {
   );
 }
 
-/**
- * Nothing of the cluster stays on the page.
- * @param {string | null} why
- */
+/** @param {string | null} why */
 function logOut(why) {
+  forget();
+  showLogin(byId('login'), { onDone: begin, why });
+}
+
+/** Neither the login nor anything of the cluster stays on the page. */
+function forget() {
   setLogin(null, false);
   loggedIn = false;
   for (const one of [status, reports, histories, feed, ...others.values()]) one.stop();
@@ -438,7 +437,26 @@ function logOut(why) {
   document.body.classList.remove('stale');
   document.title = 'Xenon';
   renderControls();
-  showLogin(byId('login'), { onDone: begin, why });
+}
+
+/**
+ * Logs in without the form. One request tests the login first: the agent counts each refusal, and all that the page asks at
+ * its start would soon lock this address out.
+ * @param {string} login
+ */
+async function logInWith(login) {
+  try {
+    await ask('api/v1/session', { login });
+  } catch (error) {
+    // The page reports any other problem, and keeps asking.
+    if (Problem.from(error).status === 401) {
+      logOut(LOGIN_REFUSED);
+      return;
+    }
+  }
+  if (loggedIn) forget();
+  setLogin(login, true);
+  begin();
 }
 
 function begin() {
@@ -459,7 +477,7 @@ function begin() {
 /** Asks for the login's role. An agent that does not say it shows it by its first refusal. */
 async function whoAmI() {
   try {
-    const { value } = await ask('/api/v1/session');
+    const { value } = await ask('api/v1/session');
     const { role, node } = /** @type {Partial<Session>} */ (value);
     if (role === 'read' || role === 'switchover' || role === 'operate') state.role = role;
     if (typeof node === 'string') state.asked = node;
@@ -470,10 +488,12 @@ async function whoAmI() {
 }
 
 whenLoginRefused(() => {
-  if (loggedIn) logOut('The agent does not accept this login any more. Log in again.');
+  if (loggedIn) logOut(LOGIN_REFUSED);
 });
 window.addEventListener('hashchange', () => {
-  if (loggedIn) sheet.followAddress();
+  const login = takeLinkedLogin();
+  if (login) logInWith(login);
+  else if (loggedIn) sheet.followAddress();
 });
 setInterval(() => {
   if (loggedIn && !document.hidden) draw();
@@ -483,5 +503,6 @@ document.addEventListener('visibilitychange', () => {
   if (loggedIn && !document.hidden) status.kick();
 });
 
-if (restoreLogin()) begin();
+const firstLogin = takeLinkedLogin() ?? keptLogin();
+if (firstLogin) logInWith(firstLogin);
 else logOut(null);

@@ -1,7 +1,7 @@
 // The events of all nodes, newest first, with filters.
 
 import { h } from './dom.js';
-import { clock, day, isNumber, iso, millis, number, plain, zone } from './format.js';
+import { clock, day, isNumber, iso, millis, number, zone } from './format.js';
 import { tell } from './names.js';
 
 /** @import { Event as ClusterEvent, EventKind } from 'xenon-api' */
@@ -203,6 +203,7 @@ export function eventRow(event, key) {
       h('span', { class: 'where' }, event.node),
       since && h('span', { class: 'since' }, since),
     ),
-    h('p', null, plain(event.text)),
+    // A change of the member list says which name an endpoint has.
+    h('p', { 'data-exact': event.kind === 'config' }, event.text),
   );
 }

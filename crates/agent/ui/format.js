@@ -12,8 +12,8 @@ export function isNumber(value) {
 }
 
 /**
- * 12,345; takes BigInt, too.
- * @param {number | bigint | null | undefined} value
+ * 12,345
+ * @param {number | null | undefined} value
  */
 export function number(value) {
   return value === null || value === undefined ? '–' : NUMBERS.format(value);
@@ -21,11 +21,11 @@ export function number(value) {
 
 /**
  * `1 transaction`, `2 transactions`.
- * @param {number | bigint} value
+ * @param {number} value
  * @param {string} one
  */
 export function counted(value, one, many = `${one}s`) {
-  return `${number(value)} ${BigInt(value) === 1n ? one : many}`;
+  return `${number(value)} ${value === 1 ? one : many}`;
 }
 
 /**
@@ -90,14 +90,6 @@ export function ago(unixMs, now = Date.now()) {
   return minutes < 2880 ? `${Math.floor(minutes / 60)} h ago` : `${Math.floor(minutes / 1440)} days ago`;
 }
 
-/**
- * Lines of a job without the numbers of its phases' rules, which only the protocol explains: `S1-S3  donor: …`.
- * @param {string} text
- */
-export function plain(text) {
-  return text.replace(/^(\s*)S\d[S\d-]* {2}/gm, '$1');
-}
-
 /** The zone that times are shown in: UTC+1, UTC-3:30. */
 export function zone(offsetMin = -new Date().getTimezoneOffset()) {
   const [hours, minutes] = [Math.floor(Math.abs(offsetMin) / 60), Math.abs(offsetMin) % 60];
@@ -145,11 +137,26 @@ export function moment(unixMs) {
 }
 
 /**
- * 2026-11-29 04:00, for a time that somebody chooses.
+ * 2026-11-29 04:00 +01:00, for a time that somebody chooses.
  * @param {number} unixMs
  */
 export function minute(unixMs) {
-  return moment(unixMs).slice(0, 16);
+  return `${moment(unixMs).slice(0, 16)} ${offset(unixMs)}`;
+}
+
+/**
+ * 2026-11-29 04:00:12.345 +01:00, as `xenoncli` prints a time and accepts it.
+ * @param {number} unixMs
+ */
+export function exactly(unixMs) {
+  return `${day(unixMs)} ${clock(unixMs)} ${offset(unixMs)}`;
+}
+
+/** @param {number} unixMs */
+function offset(unixMs) {
+  const minutes = -new Date(unixMs).getTimezoneOffset();
+  const size = Math.abs(minutes);
+  return `${minutes < 0 ? '-' : '+'}${twoDigits(Math.floor(size / 60))}:${twoDigits(size % 60)}`;
 }
 
 /** @param {number} value */

@@ -163,6 +163,8 @@ export function renderBanner(state, { ageMs, current }, { nextAt, onRetry, onDis
  * @param {State} state
  */
 function elsewhere(state) {
+  // Below a proxy's prefix, this page's address says nothing about the agents' own.
+  if (location.pathname !== '/') return null;
   const links = state.cluster.ids
     .filter((id) => id !== state.asked)
     .map((id) => /^(\[[0-9a-f:.]+\]|[a-z0-9.-]+):\d{1,5}$/i.exec(id)?.[1])

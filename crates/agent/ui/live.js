@@ -228,7 +228,7 @@ export class EventFeed {
   async page(round) {
     const of = this.node === null ? '' : `&node=${encodeURIComponent(this.node)}`;
     for (let pages = 0; pages < PAGES_MAX; pages += 1) {
-      const answer = await ask(`/api/v1/events?after=${this.after}&limit=${PAGE_EVENTS}${of}`);
+      const answer = await ask(`api/v1/events?after=${this.after}&limit=${PAGE_EVENTS}${of}`);
       if (round !== this.round) return;
       const value = /** @type {Events} */ (answer.value);
       const restarted = this.agent !== null && this.agent !== value.agent_started_unix_ms;
@@ -261,7 +261,7 @@ export class EventFeed {
     let response;
     try {
       const headers = { Accept: 'text/event-stream', 'Last-Event-ID': String(this.after) };
-      const answer = open('/api/v1/events/stream', { headers, signal: controller.signal });
+      const answer = open('api/v1/events/stream', { headers, signal: controller.signal });
       response = await within(answer, STREAM_TIMEOUT_MS, abort);
     } catch (error) {
       if (error instanceof Problem && [0, 401].includes(error.status)) throw error;

@@ -159,7 +159,7 @@ async function submit(event, parent, onDone) {
   state.problem = null;
   render(parent, onDone);
   try {
-    await ask('/api/v1/status', { login: header });
+    await ask('api/v1/status', { login: header });
     setLogin(header, data.get('keep') !== null);
     state.working = false;
     onDone();

@@ -2,7 +2,7 @@
 // safe, so it wants the name typed of the node that goes on.
 
 import { h } from './dom.js';
-import { done, finishWith } from './outcome.js';
+import { done, follow, waiting } from './outcome.js';
 import { items } from './parts.js';
 
 /** @import { Majority, MajorityBody } from 'xenon-api' */
@@ -10,7 +10,7 @@ import { items } from './parts.js';
 /** @import { Content } from './dom.js' */
 /** @import { Cluster } from './model.js' */
 
-const PATH = '/api/v1/force-majority';
+const PATH = 'api/v1/force-majority';
 
 /**
  * What to do while too few voters answer to elect a leader.
@@ -26,12 +26,7 @@ export function majorityNote(cluster, button) {
 
 /** @param {Actions} actions */
 export function forceMajority(actions) {
-  const typed = { name: '' };
-  const ask = () =>
-    actions.send('Asking every node…', PATH, { method: 'POST', body: { dry_run: true } }, (change, answer) => {
-      change.step = 'plan';
-      change.view = () => planView(actions, /** @type {Majority} */ (answer), typed);
-    });
+  const ask = () => actions.preview(PATH, {}, (/** @type {Majority} */ plan) => planView(actions, plan));
   actions.begin('Go on without the lost nodes', () => ({
     content: h(
       'p',
@@ -45,19 +40,18 @@ export function forceMajority(actions) {
 /**
  * @param {Actions} actions
  * @param {Majority} plan
- * @param {{ name: string }} typed
  * @returns {StepView}
  */
-function planView(actions, { keep, lost, nodes, losses }, typed) {
+function planView(actions, { keep, lost, nodes, losses }) {
+  const end = () => {
+    const { primary } = actions.cluster();
+    return primary && done(`${primary.id} is the primary. Add nodes: xenoncli cluster add`);
+  };
   const confirm = () => {
     /** @type {MajorityBody} */
     const body = { confirm: keep, lost };
     actions.send(`${keep} goes on…`, PATH, { method: 'POST', body, changes: true }, (change, answer) =>
-      finishWith(change, answer, () =>
-        actions.cluster().primary
-          ? done(`${actions.cluster().primary?.id} is the primary. Add nodes: xenoncli cluster add`)
-          : h('p', { class: 'note', role: 'status' }, `${change.result}. Waiting to see a primary…`),
-      ),
+      follow(change, answer, end, () => waiting(`${change.result}. Waiting to see a primary…`)),
     );
   };
   return {
@@ -83,11 +77,11 @@ function planView(actions, { keep, lost, nodes, losses }, typed) {
         h('strong', null, 'The consequence: '),
         `${lost.join(', ')} ${lost.length === 1 ? 'is' : 'are'} removed from the cluster. Switch off what still runs there: a node that runs with its old data and cannot reach ${keep} can accept writes that this cluster never receives (split brain).`,
       ),
-      actions.typedName(keep, typed),
+      actions.typedName(keep),
     ],
     buttons: [
       actions.back(),
-      actions.confirm(`Go on with ${keep}`, confirm, { disabled: !actions.isTyped(keep, typed) }),
+      actions.confirm(`Go on with ${keep}`, confirm, { disabled: !actions.isTyped(keep) }),
     ],
   };
 }

@@ -1,30 +1,23 @@
-// Derives roles, topology and lag from the answers, and arranges the agent's verdict and findings for display. It uses no page
-// and no clock, so it is tested without a browser.
+// Arranges the agent's rows, verdict and findings for display. The agent describes each node, as it does for `xenoncli status`;
+// nothing here judges one. It uses no page and no clock, so it is tested without a browser.
 
 import { isNumber } from './format.js';
-import { count, errantBound, isOfMariadb, parse, subtract } from './gtid.js';
 
-/** @import { AgentDown, JobStatus, Maintenance, MemberStatus, NodeStatus } from 'xenon-api' */
-/** @import { ClusterHealth, Outage, ReplicationStatus, Site } from 'xenon-api' */
-/** @import { GtidSet } from './gtid.js' */
+/** @import { ClusterHealth, JobStatus, NodeRow, NodeStatus, Outage, Site } from 'xenon-api' */
 
 /**
- * What is known of a node: its last status, when that was asked for (on the clock of `now`, milliseconds), and why there is no
- * newer one; `executed` is what its server had when it answered last.
- * @typedef {{
- *   status: NodeStatus | null, at: number | null, error: string, earlier?: Earlier | null, executed?: string
- * }} Known
+ * A node's last status with its row, and when they were asked for (on the clock of `now`, milliseconds).
+ * @typedef {{ status: NodeStatus, row: NodeRow, at: number }} Heard
+ */
+/**
+ * What is known of a node: its present row, and why it does not answer; `position` is the last one that its server had.
+ * @typedef {{ row: NodeRow, error: string, heard: Heard | null, position: string }} Known
  */
 /**
  * Clients cannot write: what the agents say of it, and when they were asked for that.
  * @typedef {{ told: Outage, at: number }} CurrentOutage
  */
-/**
- * What a node had executed before its newest status, and when it had more.
- * @typedef {{ executed: string, until: number }} Earlier
- */
 /** @typedef {'ok' | 'warn' | 'bad' | 'off'} Level */
-/** @typedef {keyof typeof ROLES} Role */
 /**
  * A problem of a node, or a note on it.
  * @typedef {{ level: Level, text: string, code: string, note: boolean }} Finding
@@ -34,32 +27,15 @@ import { count, errantBound, isOfMariadb, parse, subtract } from './gtid.js';
  * @typedef {{ level: Level, word: string, text: string, node?: string | null }} ClusterState
  */
 /**
- * How many transactions of the primary a node lacks, has yet to fetch, and to apply.
- * @typedef {{ total: bigint, fetch: bigint, apply: bigint }} Behind
- */
-/**
  * A node as the page shows it.
  * @typedef {object} NodeFacts
  * @property {string} id
+ * @property {NodeRow} row
  * @property {string} error                 why it does not answer
  * @property {number | null} ageMs          of its status
- * @property {string | null} standing       as a member
- * @property {number | null} priority       as a member
- * @property {string | null} site           as a member
- * @property {Role} role
- * @property {boolean} serverDown           its server does not run or does not answer, and nobody replaces its data
- * @property {boolean} wasPrimary           clients wrote to it until the outage began
- * @property {ReplicationStatus | null} replication
- * @property {GtidSet | null} executed
- * @property {GtidSet | null} earlier       what it had executed a moment before
- * @property {bigint | null} transactions   that it has executed
- * @property {bigint} errant                transactions that the leader does not have
- * @property {number | null} lagS           null: cannot be said
- * @property {AgentDown | null} agentDown   its server answers the leader, and its agent does not
- * @property {Maintenance | null} maintenance   an operator has taken it out
+ * @property {string} position              the last one that its server had
+ * @property {string | null} formerRole     before an outage, or before it stopped answering
  * @property {ClusterNode | null} source    the node that it replicates from
- * @property {string | null} errantBound    shown in place of `errant` where that is not exact
- * @property {Behind | null} behind
  * @property {Finding[]} findings           what is wrong with it, worst first
  * @property {Level} level
  * @property {boolean} current              whether its status is
@@ -78,40 +54,29 @@ import { count, errantBound, isOfMariadb, parse, subtract } from './gtid.js';
  * @property {number} term
  * @property {number} voters
  * @property {number} votersUp
+ * @property {boolean} isPaused
  * @property {Site[]} sites                 the active one first; empty without sites
  * @property {ClusterState[]} states        worst first
  */
 
-/** Within this, milliseconds, every agent has observed its server again. */
-const OBSERVED_MS = 2_000;
-
-/** A lag from which on there is a warning, seconds. */
-export const LAG_NOTED_S = 10;
-
-/** The words for a role; a colour alone never says it. */
-export const ROLES = {
-  primary: 'PRIMARY',
-  leader: 'LEADER, not writable',
-  replica: 'REPLICA',
-  learner: 'LEARNER',
-  idle: 'IDLE',
-  standby: 'STANDBY',
-  witness: 'WITNESS',
-  unknown: 'UNKNOWN',
-};
+/** @type {Record<ClusterHealth['level'], Level>} */
+const LEVELS = { ok: 'ok', unknown: 'off', warn: 'warn', error: 'bad' };
 
 /**
- * Servers are observed one after the other, once a second: what the primary has written meanwhile is not what its replicas
- * lack.
- * @param {Known | undefined} before
- * @param {NodeStatus} status
- * @param {number} at
- * @returns {Earlier | null}
+ * Takes up the nodes of an answer. Of a node that does not answer, the last status stays.
+ * @param {Map<string, Known>} before
+ * @param {import('xenon-api').ClusterNode[]} nodes
+ * @param {number} at    when they were asked for
+ * @returns {Map<string, Known>}
  */
-export function earlier(before, status, at) {
-  const executed = before?.status?.mysql.executed;
-  if (executed && executed !== status.mysql.executed) return { executed, until: at };
-  return before?.earlier && at - before.earlier.until < OBSERVED_MS ? before.earlier : null;
+export function update(before, nodes, at) {
+  return new Map(
+    nodes.map(({ id, row, status, error }) => {
+      const heard = status ? { status, row, at } : (before.get(id)?.heard ?? null);
+      const position = row.position || (before.get(id)?.position ?? '');
+      return [id, { row, error: status ? '' : (error ?? 'no answer'), heard, position }];
+    }),
+  );
 }
 
 /**
@@ -123,47 +88,31 @@ export function earlier(before, status, at) {
  * @returns {Cluster}
  */
 export function derive(known, now, fresh = true, outage = null, health = null) {
-  const members = newestMembers(known);
-  const ids = [...new Set([...members.keys(), ...known.keys()])];
-  const nodes = ids.map((id) => describe(id, known.get(id), members.get(id), now)).sort(byName);
-  const primary = nodes.find((node) => node.answers && node.role === 'primary') ?? null;
-  const leader = primary ?? nodes.find((node) => node.answers && node.status.state === 'LEADER') ?? null;
-  /** @type {Map<string, ClusterNode>} */
-  const byAddress = new Map();
-  for (const node of nodes) if (node.status?.mysql.address) byAddress.set(node.status.mysql.address, node);
-  /** @type {Map<string, GtidSet | null>} */
-  const sets = new Map();
-  // Reported by the leader: a server needs no agent to replicate.
-  const agentsDown = new Map((leader?.status?.agents_down ?? []).map((down) => [down.node, down]));
-  // Reported by all that have heard of it: its own agent may be stopped.
-  const maintained = nodes
-    .flatMap((node) => (node.answers ? (node.status.maintenance ?? []) : []))
-    .sort((a, b) => b.until_unix_ms - a.until_unix_ms);
+  const oldPrimary = outage?.told.old_primary ?? null;
+  const nodes = [...known].map(([id, one]) => clusterNode(id, one, { now, fresh, oldPrimary, health })).sort(byName);
   for (const node of nodes) {
-    node.agentDown = node.answers ? null : (agentsDown.get(node.id) ?? null);
-    const maintenance = maintained.find((one) => one.node === node.id) ?? null;
-    node.maintenance = node === leader ? null : maintenance;
-    node.source = node.replication ? (byAddress.get(node.replication.source) ?? null) : null;
-    node.behind = behind(node, primary, sets);
-    node.wasPrimary = outage !== null && outage.told.old_primary === node.id;
-    node.findings = findings(node, health);
-    node.level = worst(node.findings.map((finding) => finding.level));
-    node.current = fresh && node.answers;
-    if (!node.current) node.level = 'off';
+    const address = node.status?.mysql.replication?.source;
+    node.source = nodes.find((other) => address && other.status?.mysql.address === address) ?? null;
   }
-  const voters = nodes.filter((node) => node.standing === 'voter');
+  const answering = nodes.filter((node) => node.answers);
+  // A deposed leader claims the role until it hears of its successor.
+  const leaders = answering.filter((node) => node.status.state === 'LEADER');
+  const leader = leaders.sort((a, b) => b.status.view_id - a.status.view_id).at(0) ?? null;
+  const voters = nodes.filter((node) => node.row.member?.standing === 'voter');
   const cluster = {
     id: nodes.map((node) => node.status?.cluster).find(Boolean) ?? null,
     nodes,
-    ids,
-    primary,
+    ids: [...known.keys()],
+    primary: leader?.row.server === 'READWRITE' ? leader : null,
     leader,
-    term: nodes.reduce((most, node) => Math.max(most, node.answers ? node.status.view_id : 0), 0),
+    term: Math.max(0, ...answering.map((node) => node.status.view_id)),
     voters: voters.length,
     votersUp: voters.filter((node) => node.answers).length,
+    isPaused: health?.findings.some(({ code }) => code === 'paused') ?? false,
     sites: health?.sites ?? [],
   };
-  return { ...cluster, states: fresh && health ? states(health, cluster) : [NOT_CURRENT] };
+  const shown = fresh && health ? states(health, cluster.primary, oldPrimary) : [NOT_CURRENT];
+  return { ...cluster, states: shown };
 }
 
 /**
@@ -175,134 +124,39 @@ function byName(a, b) {
 }
 
 /**
- * The members by the newest list that any node has.
- * @param {Map<string, Known>} known
- */
-function newestMembers(known) {
-  /** @type {NodeStatus | null} */
-  let best = null;
-  for (const { status } of known.values()) {
-    if (!status?.members?.length) continue;
-    const newer =
-      best === null ||
-      status.view_id > best.view_id ||
-      (status.view_id === best.view_id && status.epoch_id > best.epoch_id);
-    if (newer) best = status;
-  }
-  return new Map((best?.members ?? []).map((member) => [member.id, member]));
-}
-
-/**
- * What a node says of itself; what the others add to it comes later.
  * @param {string} id
- * @param {Known | undefined} known
- * @param {MemberStatus | undefined} member
- * @param {number} now
+ * @param {Known} known
+ * @param {{ now: number, fresh: boolean, oldPrimary: string | null, health: ClusterHealth | null }} context
  * @returns {ClusterNode}
  */
-function describe(id, known, member, now) {
-  const status = known?.status ?? null;
-  const text = status?.mysql.executed || known?.executed || '';
-  // Of a server that is down nothing is known, unless it was seen before.
-  const executed = text || status?.mysql.alive ? parse(text) : null;
-  const errant = status?.errant ? parse(status.errant) : null;
+function clusterNode(id, { row, error, heard, position }, { now, fresh, oldPrimary, health }) {
+  const lastRole = error ? (heard?.row.role ?? null) : null;
   /** @type {NodeFacts} */
   const facts = {
     id,
-    error: known?.error ?? 'not heard yet',
-    ageMs: isNumber(known?.at) ? Math.max(0, now - known.at) : null,
-    standing: member?.standing ?? null,
-    site: member?.site ?? null,
-    priority: member?.priority ?? null,
-    role: role(status, member),
-    serverDown: isServerDown(status, member),
-    wasPrimary: false,
-    replication: status?.mysql.replication ?? null,
-    executed,
-    earlier: known?.earlier ? parse(known.earlier.executed) : null,
-    transactions: executed && !isOfMariadb(executed) ? count(executed) : null,
-    errant: errant ? count(errant) : 0n,
-    errantBound: errant ? errantBound(errant) : null,
-    lagS: lag(status),
-    agentDown: null,
-    maintenance: null,
+    row,
+    error,
+    ageMs: isNumber(heard?.at) ? Math.max(0, now - heard.at) : null,
+    position,
+    formerRole: id === oldPrimary ? 'primary' : lastRole,
     source: null,
-    behind: null,
-    findings: [],
-    level: 'off',
-    current: false,
+    findings: findings(id, health),
+    level: fresh ? LEVELS[row.level] : 'off',
+    current: fresh && !error,
   };
-  return status && !facts.error ? { ...facts, answers: true, status } : { ...facts, answers: false, status };
+  if (heard && !error) return { ...facts, answers: true, status: heard.status };
+  return { ...facts, answers: false, status: heard?.status ?? null };
 }
-
-/**
- * @param {NodeStatus | null} status
- * @param {MemberStatus | undefined} member
- * @returns {Role}
- */
-function role(status, member) {
-  if (!status) return 'unknown';
-  if (member?.witness) return 'witness';
-  if (status.state === 'LEADER') return status.mysql.writable ? 'primary' : 'leader';
-  if (member?.standby) return 'standby';
-  if (status.state === 'IDLE' || member?.standing === 'idle') return 'idle';
-  if (status.state === 'LEARNER' || member?.standing === 'joining' || member?.standing === 'leaving') return 'learner';
-  return 'replica';
-}
-
-/**
- * @param {NodeStatus | null} status
- * @param {MemberStatus | undefined} member
- */
-function isServerDown(status, member) {
-  if (!status || member?.witness || status.repair || (status.job && isActive(status.job))) return false;
-  return !status.mysqld.running || !status.mysql.alive;
-}
-
-/**
- * Seconds, with a fraction where the agent measures it finer than the server does. Null: cannot be said.
- * @param {NodeStatus | null} status
- */
-function lag(status) {
-  const { lag_us: lagUs, seconds_behind: lagS } = status?.mysql.replication ?? {};
-  if (isNumber(lagUs)) return lagUs / 1e6;
-  return isNumber(lagS) ? lagS : null;
-}
-
-/**
- * How many transactions of the primary a node has yet to fetch, and to apply.
- * @param {ClusterNode} node
- * @param {ClusterNode | null} primary
- * @param {Map<string, GtidSet | null>} sets    those that were parsed before, by their text
- * @returns {Behind | null}
- */
-function behind(node, primary, sets) {
-  if (!primary || node === primary || !node.answers || !node.executed || !primary.executed) return null;
-  if (node.role === 'witness' || !node.status.mysql.alive) return null;
-  const text = node.replication?.retrieved ?? '';
-  if (!sets.has(text)) sets.set(text, parse(text));
-  const retrieved = sets.get(text);
-  if (!retrieved) return null;
-  const missing = subtract(primary.earlier ?? primary.executed, node.executed);
-  return {
-    total: count(missing),
-    fetch: count(subtract(missing, retrieved)),
-    apply: count(subtract(retrieved, node.executed)),
-  };
-}
-
-/** @type {Record<ClusterHealth['level'], Level>} */
-const LEVELS = { ok: 'ok', unknown: 'off', warn: 'warn', error: 'bad' };
 
 /**
  * The agent's findings about a node, worst first.
- * @param {ClusterNode} node
+ * @param {string} id
  * @param {ClusterHealth | null} health
  * @returns {Finding[]}
  */
-function findings(node, health) {
+function findings(id, health) {
   return (health?.findings ?? [])
-    .filter(({ nodes }) => nodes.includes(node.id))
+    .filter(({ nodes }) => nodes.includes(id))
     .map(({ level, text, code, severity }) => ({ level: LEVELS[level], text, code, note: severity === 'note' }));
 }
 
@@ -311,13 +165,9 @@ export function isActive(job) {
   return job.state === 'running' || job.state === 'waiting';
 }
 
-/**
- * The worst of some levels.
- * @param {Level[]} levels
- */
-function worst(levels) {
-  if (levels.includes('bad')) return 'bad';
-  return levels.includes('warn') ? 'warn' : 'ok';
+/** @param {ClusterNode} node */
+export function isWitness(node) {
+  return node.row.member?.witness === true;
 }
 
 /**
@@ -329,10 +179,11 @@ const NOT_CURRENT = { level: 'off', word: 'NOT CURRENT', text: 'the agent that t
 /**
  * One line for the agent's verdict, and one for each other state among its findings.
  * @param {ClusterHealth} health
- * @param {Omit<Cluster, 'states'>} cluster
+ * @param {ClusterNode | null} primary
+ * @param {string | null} oldPrimary    during an outage
  * @returns {ClusterState[]}
  */
-function states(health, { nodes, primary }) {
+function states(health, primary, oldPrimary) {
   const shown = health.findings.filter(({ severity }) => health.ok || severity !== 'note');
   const levels = new Map([health, ...(health.ok ? [] : shown)].map(({ state, level }) => [state, LEVELS[level]]));
   return [...levels].map(([word, level]) => {
@@ -340,14 +191,9 @@ function states(health, { nodes, primary }) {
     const texts = found.map(({ nodes: ids, text }) => (ids.length > 0 ? `${ids.join(', ')}: ${text}` : text));
     // A narrow screen cuts the line, so a problem comes before the name of a working primary.
     if (word === health.state) texts.splice(primary && !health.ok ? texts.length : 0, 0, health.text);
-    const node = found.flatMap((finding) => finding.nodes)[0] ?? nodes.find((one) => one.wasPrimary)?.id ?? null;
+    const node = found.flatMap((finding) => finding.nodes)[0] ?? oldPrimary;
     return { level, word, text: texts.join(' · '), node };
   });
-}
-
-/** @param {Cluster} cluster */
-export function isPaused(cluster) {
-  return cluster.states.some((state) => state.word === 'PAUSED');
 }
 
 /**

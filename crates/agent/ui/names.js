@@ -1,11 +1,11 @@
 // Nodes are called by their names wherever somebody reads of them. The agents' own words, and what this page asks them, have
 // their endpoints.
 
-/** @import { Known } from './model.js' */
+/** @import { NodeRow } from 'xenon-api' */
 
 /** What may stand before and after an endpoint that is no part of something longer, such as an address. */
 const BEFORE = '(?<![\\p{L}\\p{N}\\-_./@\\[])';
-const AFTER = '(?![\\p{L}\\p{N}/]| is named )';
+const AFTER = '(?![\\p{L}\\p{N}/])';
 
 /** @type {Map<string, string>} */
 let names = new Map();
@@ -15,28 +15,14 @@ let endpoints = null;
 let edition = 0;
 
 /**
- * Takes up what the nodes are called. A name that another node has, too, or that is another one's host, says nothing.
- * @param {Map<string, Known>} known
+ * Takes up what the nodes are called.
+ * @param {NodeRow[]} rows
  */
-export function learn(known) {
-  /** @type {Map<string, string>} */
-  const all = new Map();
-  for (const { status } of known.values()) {
-    for (const { id, name } of status?.members ?? []) if (name) all.set(id, name);
-  }
-  for (const [id, { status }] of known) if (status?.name) all.set(id, status.name);
-  /** @type {Map<string, Set<string>>} */
-  const meant = new Map();
-  const mean = (/** @type {string} */ word, /** @type {string} */ id) => {
-    const key = word.toLowerCase();
-    meant.set(key, (meant.get(key) ?? new Set()).add(id));
-  };
-  for (const id of new Set([...known.keys(), ...all.keys()])) mean(id.replace(/:\d+$/, ''), id);
-  for (const [id, name] of all) mean(name, id);
-  const clear = new Map([...all].filter(([, name]) => meant.get(name.toLowerCase())?.size === 1));
-  if (JSON.stringify([...clear]) === JSON.stringify([...names])) return;
-  names = clear;
-  const escaped = [...clear.keys()].map((id) => id.replace(/[.*+?^${}()|[\]\\]/g, '\\$&'));
+export function learn(rows) {
+  const now = new Map(rows.flatMap(({ node, name }) => (name ? [[node, name]] : [])));
+  if (JSON.stringify([...now]) === JSON.stringify([...names])) return;
+  names = now;
+  const escaped = [...now.keys()].map((id) => id.replace(/[.*+?^${}()|[\]\\]/g, '\\$&'));
   endpoints = escaped.length > 0 ? new RegExp(`${BEFORE}(?:${escaped.join('|')})${AFTER}`, 'gu') : null;
   edition += 1;
 }

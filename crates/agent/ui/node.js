@@ -1,11 +1,11 @@
 // One node, whole: what is wrong and what to do, why it may lead, and every number that there is.
 
 import { h } from './dom.js';
-import { bytes, counted, isNumber, lag, number, plain, span } from './format.js';
-import { isActive } from './model.js';
-import { gtids, items, pair, transactions } from './parts.js';
+import { bytes, counted, isNumber, lag, number, span } from './format.js';
+import { isActive, isWitness } from './model.js';
+import { gtids, items, pair } from './parts.js';
 import { promotionPhases, timeline } from './timeline.js';
-import { behindWords, endpointLine, jobBar, mark, roleClass, roleWord, semiSyncWords } from './topology.js';
+import { endpointLine, jobBar, mark, roleClass, roleWord } from './topology.js';
 
 /** @import { Explanation, JobStatus, NodeExplanation, NodeStatus, ReplicationStatus, ServiceAddressStatus } from 'xenon-api' */
 /** @import { Content } from './dom.js' */
@@ -18,7 +18,7 @@ import { behindWords, endpointLine, jobBar, mark, roleClass, roleWord, semiSyncW
 /** @param {ClusterNode} node */
 export function nodeTitle(node) {
   return [
-    mark(node.level),
+    mark(node),
     ' ',
     node.id,
     ' ',
@@ -112,7 +112,7 @@ function job(of) {
         'details',
         null,
         h('summary', null, `What was done (${number(lines.length + (of.lines_before ?? 0))} steps)`),
-        h('ol', { class: 'lines', start: (of.lines_before ?? 0) + 1 }, items(lines.map(plain))),
+        h('ol', { class: 'lines', start: (of.lines_before ?? 0) + 1 }, items(lines)),
       ),
   ];
 }
@@ -124,11 +124,11 @@ function job(of) {
  * @param {Map<string, string>} names
  */
 function details(node, status, names) {
-  const hasServer = node.role !== 'witness';
+  const hasServer = !isWitness(node);
   const promotion = status.last_promotion;
   return [
     hasServer && position(node, status, names),
-    node.replication && replication(node, node.replication),
+    status.mysql.replication && replication(node, status.mysql.replication),
     hasServer && server(node, status),
     hasServer && binlogs(status),
     serviceAddresses(status.service_address ?? []),
@@ -154,19 +154,14 @@ function group(title, ...pairs) {
  * @param {NodeStatus} status
  * @param {Map<string, string>} names
  */
-function position(node, { mysql, errant }, names) {
-  const errantWords = node.errantBound ?? counted(node.errant, 'transaction');
+function position({ row, position: last }, { mysql, errant }, names) {
   return group(
     'Position',
-    pair(
-      'Executed',
-      node.transactions === null ? '–' : counted(node.transactions, 'transaction'),
-      gtids(mysql.executed, names),
-    ),
-    node.behind && pair('Behind the primary', behindWords(node.behind)),
-    node.replication && pair('Retrieved', transactions(node.replication.retrieved, 'none', names)),
-    pair('Errant', node.errant === 0n ? 'none' : [errantWords, gtids(errant, names)]),
-    pair('Purged', transactions(mysql.purged, 'none', names)),
+    pair('Executed', last || '–', mysql.executed && gtids(mysql.executed, names)),
+    row.behind_text && pair('Behind the primary', `${row.behind_text} trx`),
+    mysql.replication && pair('Retrieved', gtids(mysql.replication.retrieved, names)),
+    pair('Errant', row.errant && `${row.errant} trx`, gtids(errant, names)),
+    pair('Purged', gtids(mysql.purged, names)),
     pair('Newest term marker', number(mysql.marker)),
   );
 }
@@ -181,7 +176,7 @@ function replication(node, status) {
     pair('Source', status.source, node.source ? ` (${node.source.id})` : ''),
     pair('Receiver', status.io_running ? '✓ runs' : '✕ stopped'),
     pair('Applier', status.sql_running ? '✓ runs' : '✕ stopped'),
-    pair('Lag', node.lagS === null ? 'unknown' : lag(node.lagS)),
+    pair('Lag', node.row.lag || 'unknown', isNumber(status.lag_us) && ` (measured: ${lag(status.lag_us / 1e6)})`),
     pair('Read up to', `${status.source_log_file}:${status.read_source_log_pos}`),
     status.last_error && pair('Last error', status.last_error),
   );
@@ -196,9 +191,9 @@ function server(node, { mysql, mysqld, gives }) {
     'Server',
     pair('Version', mysql.version || '–'),
     pair('Address', mysql.address || '–'),
-    pair('UUID', mysql.server_uuid ?? '–'),
+    pair('UUID', mysql.server_uuid || '–'),
     pair('Writes', mysql.writable ? 'accepted' : 'refused (read-only)'),
-    pair('Semi-sync', semiSyncWords(node) ?? '–'),
+    pair('Semi-sync', node.row.semi_sync || '–'),
     pair('Process', mysqld.running ? `runs, pid ${mysqld.pid ?? '–'}` : 'does not run'),
     pair(
       'Restarted by the agent',
@@ -257,7 +252,7 @@ function serviceAddresses(addresses) {
  */
 function agent(node, status) {
   const { counters } = status;
-  const { standing, priority } = node;
+  const { member } = node.row;
   return group(
     'Agent and elections',
     pair('State', `${status.state} for ${span(status.state_uptime_s)}`),
@@ -265,8 +260,8 @@ function agent(node, status) {
     pair('Member list', `version ${number(status.epoch_id)}`),
     pair(
       'Membership',
-      standing ?? 'member of no cluster',
-      priority === null ? '' : `, priority ${number(priority)}${priority === 0 ? ' (last resort)' : ''}`,
+      member ? `${member.standing}, priority ${number(member.priority)}` : 'member of no cluster',
+      member?.priority === 0 && ' (last resort)',
     ),
     pair('Leader', status.leader ?? 'unknown'),
     pair('A node that cannot rejoin', status.rejoin === 'ask' ? 'waits for an operator' : 'is rebuilt automatically'),

@@ -1,8 +1,8 @@
 // All nodes as one dense table, to compare them by eye.
 
 import { h } from './dom.js';
-import { bytes, counted, lag, number, span } from './format.js';
-import { behindWords, mark, roleWord, semiSyncWords } from './topology.js';
+import { bytes, counted, number, span } from './format.js';
+import { mark, roleWord, serverWords } from './topology.js';
 
 /** @import { MysqlStatus, PurgeStatus } from 'xenon-api' */
 /** @import { Cluster, ClusterNode } from './model.js' */
@@ -21,7 +21,7 @@ const COLUMNS = [
   'Binlogs',
   'Agent',
 ];
-const NUMBERS = new Set(['Position', 'Lag', 'Errant']);
+const NUMBERS = new Set(['Position', 'Behind', 'Lag', 'Errant']);
 
 /**
  * @param {Cluster} cluster
@@ -75,14 +75,15 @@ export function nodesTable(cluster, { onOpen }) {
  * @param {(id: string) => void} onOpen
  */
 function row(node, cluster, onOpen) {
-  const cells = cellsOf(node, cluster) ?? COLUMNS.slice(2).map(() => '–');
+  const cells = cellsOf(node, cluster).map((cell) => cell || '–');
+  const { member, site } = node.row;
   return h(
     'tr',
     { key: node.id, class: node.current ? null : 'old' },
     h(
       'th',
       { scope: 'row' },
-      mark(node.level),
+      mark(node),
       ' ',
       h(
         'button',
@@ -94,47 +95,44 @@ function row(node, cluster, onOpen) {
       'td',
       null,
       roleWord(node),
-      node.standing && node.standing !== 'voter' && node.role !== 'standby' ? ` · ${node.standing}` : '',
-      node.site ? ` · site ${node.site}` : '',
-      node.priority === 0 ? ' · last resort' : '',
+      member && member.standing !== 'voter' && !member.standby && ` · ${member.standing}`,
+      site && ` · site ${site}`,
+      member?.priority === 0 && !member.witness && ' · last resort',
     ),
     cells.map((cell, at) => h('td', { class: NUMBERS.has(COLUMNS[at + 2]) ? 'number' : null }, cell)),
   );
 }
 
 /**
- * What is beside a node's name and role; nothing where nothing is known of it.
+ * What is beside a node's name and role; a cell is empty where nothing is known.
  * @param {ClusterNode} node
  * @param {Cluster} cluster
  */
 function cellsOf(node, cluster) {
-  const { status } = node;
-  if (!status) return null;
-  const { mysql, purge } = status;
+  const { row, status } = node;
+  const term = status?.view_id === cluster.term ? '' : ` · term ${number(status?.view_id)}`;
   return [
-    `${status.state} · ${span(status.state_uptime_s)}${status.view_id === cluster.term ? '' : ` · term ${number(status.view_id)}`}`,
-    node.role === 'witness'
-      ? 'none'
-      : `${mysql.version || '–'} · ${mysql.alive ? (mysql.writable ? 'read-write' : 'read-only') : 'not serving'}`,
-    node.transactions === null || node.role === 'witness' ? '–' : number(node.transactions),
-    node.behind ? (node.behind.total === 0n && node.behind.apply === 0n ? '0' : behindWords(node.behind)) : '–',
-    lag(node.lagS),
-    threads(node),
-    node.role === 'witness' ? '–' : (semiSyncWords(node) ?? '–'),
-    node.errantBound ?? number(node.errant),
-    binlogs(mysql, purge),
-    `${status.version} · up ${span(status.uptime_s)}`,
+    status && `${status.state} · ${span(status.state_uptime_s)}${term}`,
+    serverWords(node),
+    row.position,
+    row.behind_text,
+    row.lag,
+    threads(status?.mysql.replication),
+    row.semi_sync,
+    row.errant,
+    status && binlogs(status.mysql, status.purge),
+    status && `${status.version} · up ${span(status.uptime_s)}`,
   ];
 }
 
 /**
- * Its receiver and its applier.
- * @param {ClusterNode} node
+ * The receiver and the applier.
+ * @param {MysqlStatus['replication']} replication
  */
-function threads(node) {
-  if (!node.replication) return '–';
+function threads(replication) {
+  if (!replication) return '';
   const word = (/** @type {boolean} */ on) => (on ? '✓ runs' : '✕ stopped');
-  return `${word(node.replication.io_running)} / ${word(node.replication.sql_running)}`;
+  return `${word(replication.io_running)} / ${word(replication.sql_running)}`;
 }
 
 /**

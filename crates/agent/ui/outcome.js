@@ -27,26 +27,50 @@ export function problemNote(problem) {
 }
 
 /**
- * The last step of every change: what the agent says that it did, and what is seen of it `after` that.
+ * The last step of a change: what the agent says that it did.
  * @param {Change} change
  * @param {unknown} answer
- * @param {() => Content} after
  */
-export function finish(change, answer, after = () => null) {
-  finishWith(change, answer, () => [done(change.result), after()]);
+export function finish(change, answer) {
+  follow(change, answer, () => done(change.result), () => null);
 }
 
 /**
- * The same for what has only begun when the agent answers: `content` says how far it is.
+ * The same for a change with a time. The agent's message has the time zone of its host, and `result` that of the dialog.
+ * @param {string} result
+ */
+export function finishAs(result) {
+  return (/** @type {Change} */ change) => finish(change, { message: result });
+}
+
+/**
+ * The last step of a change that has only begun when the agent answers. It shows `progress` until `end` returns something, and
+ * then keeps that, whatever happens to the cluster later.
  * @param {Change} change
  * @param {unknown} answer
- * @param {() => Content} content
+ * @param {() => Content} end
+ * @param {() => Content} progress
  */
-export function finishWith(change, answer, content) {
+export function follow(change, answer, end, progress) {
   const message = /** @type {Partial<Done> | null} */ (answer)?.message;
+  /** @type {Content} */
+  let ended = null;
   change.step = 'done';
   change.result = typeof message === 'string' ? message : 'The agent has done it.';
-  change.view = () => ({ content: content(), buttons: [] });
+  change.view = () => {
+    ended ||= end();
+    return { content: ended || progress(), buttons: [] };
+  };
+}
+
+/** @param {Content[]} words */
+export function waiting(...words) {
+  return h('p', { key: 'waiting', class: 'note', role: 'status' }, ...words);
+}
+
+/** @param {Content[]} words */
+export function failed(...words) {
+  return h('p', { key: 'failed', class: 'note bad', role: 'alert' }, ...words);
 }
 
 /** @param {Content[]} words */

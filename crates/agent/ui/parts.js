@@ -1,15 +1,12 @@
 // Pieces that several parts of the page are made of.
 
 import { h } from './dom.js';
-import { counted, cut } from './format.js';
-import { count, isOfMariadb, parse, written } from './gtid.js';
+import { cut } from './format.js';
 
 /** @import { Content } from './dom.js' */
 
 /** So much of a GTID set is shown, characters; fragmented ones have no end. */
 const SET_MAX = 20_000;
-/** And so much of what should be a set and is none. */
-const OTHER_TEXT_MAX = 500;
 
 /**
  * The items of a list.
@@ -29,31 +26,26 @@ export function pair(name, ...value) {
 }
 
 /**
- * How many transactions a GTID set has, and which; `none` when it has none.
- * @param {string | undefined} text
- * @param {string} none
- * @param {Map<string, string>} [names]
+ * The values that a preview was made for, and that its button sends.
+ * @param {Record<string, string>} values    by their labels
  */
-export function transactions(text = '', none, names) {
-  const set = parse(text);
-  if (!set) return cut(text, OTHER_TEXT_MAX);
-  if (isOfMariadb(set)) return gtids(text, names);
-  return count(set) === 0n ? none : [counted(count(set), 'transaction'), gtids(text, names)];
+export function request(values) {
+  const pairs = Object.entries(values).map(([label, value]) => pair(label, value));
+  return h('dl', { class: 'pairs request' }, pairs);
 }
 
 /**
- * A GTID set that is shown when it is asked for, a source a line. `names` says whose a source is.
- * @param {string} text
+ * A GTID set that is shown when it is asked for, a source a line. `names` says whose a source is, by its UUID.
+ * @param {string | undefined} text
  * @param {Map<string, string>} names
  */
 export function gtids(text, names = new Map()) {
-  if (!text) return null;
-  const set = parse(text);
-  const whole = set
-    ? written(set)
-        .map(({ source, text }) => `${text}${names.has(source) ? `   (${names.get(source)})` : ''}`)
-        .join('\n')
-    : text;
+  if (!text) return 'none';
+  const line = (/** @type {string} */ source) => {
+    const name = names.get(source.split(':')[0]);
+    return name ? `${source}   (${name})` : source;
+  };
+  const whole = text.split(',').map(line).join('\n');
   return h(
     'details',
     { class: 'gtids' },

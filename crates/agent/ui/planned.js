@@ -1,8 +1,9 @@
 // Scheduled switchovers: the field for the time, the note above the topology, and the dialog that calls one off.
 
 import { h } from './dom.js';
-import { clock, day, iso, moment, span } from './format.js';
-import { finish } from './outcome.js';
+import { inputField } from './fields.js';
+import { clock, day, iso, minute, span } from './format.js';
+import { finishAs } from './outcome.js';
 
 /** @import { PlannedSwitchover } from 'xenon-api' */
 /** @import { Actions } from './actions.js' */
@@ -14,55 +15,14 @@ const DAYS_MAX = 30;
 const DAY_MS = 86_400_000;
 
 /**
- * The field for its time; `text` is its content.
- * @param {string} text
- * @param {(text: string) => void} onInput
+ * The field for its time.
+ * @param {Actions} actions
+ * @param {{ at: string }} form
  */
-export function timeField(text, onInput) {
+export function timeField(actions, form) {
   const local = (/** @type {number} */ unixMs) => `${day(unixMs)}T${clock(unixMs).slice(0, 5)}`;
-  return h(
-    'label',
-    { class: 'field' },
-    h('span', null, 'When, by the clock of this browser (empty: now)'),
-    h('input', {
-      type: 'datetime-local',
-      min: local(Date.now()),
-      max: local(Date.now() + DAYS_MAX * DAY_MS),
-      value: text,
-      on: { input: (event) => onInput(event.currentTarget.value) },
-    }),
-  );
-}
-
-/** How long something may last, minutes. */
-const SPANS = [
-  [30, '30 minutes'],
-  [60, '1 hour'],
-  [120, '2 hours'],
-  [240, '4 hours'],
-  [480, '8 hours'],
-  [1440, '1 day'],
-  [10_080, '1 week'],
-];
-
-/**
- * The field for how long something lasts, minutes; with `forever` it may have no end, which is 0.
- * @param {string} label
- * @param {number} minutes
- * @param {(minutes: number) => void} onChange
- */
-export function spanField(label, minutes, onChange, forever = '') {
-  const choices = forever === '' ? SPANS : [[0, forever], ...SPANS];
-  return h(
-    'label',
-    { class: 'field' },
-    h('span', null, label),
-    h(
-      'select',
-      { on: { change: (event) => onChange(Number(event.currentTarget.value)) } },
-      choices.map(([value, words]) => h('option', { value, key: `:${value}`, selected: value === minutes }, words)),
-    ),
-  );
+  const attributes = { type: 'datetime-local', min: local(Date.now()), max: local(Date.now() + DAYS_MAX * DAY_MS) };
+  return inputField(actions, form, 'at', 'When, by the clock of this browser (empty: now)', attributes);
 }
 
 /**
@@ -71,7 +31,7 @@ export function spanField(label, minutes, onChange, forever = '') {
  */
 export function laterTime(text) {
   const unixMs = new Date(text).getTime();
-  return text === '' || Number.isNaN(unixMs) ? null : { iso: iso(unixMs), words: moment(unixMs) };
+  return text === '' || Number.isNaN(unixMs) ? null : { iso: iso(unixMs), words: minute(unixMs) };
 }
 
 /**
@@ -87,7 +47,7 @@ function plannedIn(cluster) {
 function sentenceStart(planned) {
   const by = planned.by ? ` by ${planned.by}` : '';
   const target = planned.target ?? 'the best node at that time';
-  return `The switchover to ${target}, scheduled for ${moment(planned.at_unix_ms)}${by}`;
+  return `The switchover to ${target}, scheduled for ${minute(planned.at_unix_ms)}${by}`;
 }
 
 /**
@@ -107,7 +67,7 @@ export function plannedNote(cluster, button) {
 /** @param {Actions} actions */
 export function cancelSwitchover(actions) {
   const cancel = () =>
-    actions.send('Calling it off…', '/api/v1/switchover', { method: 'DELETE', changes: true }, finish);
+    actions.send('Calling it off…', 'api/v1/switchover', { method: 'DELETE', changes: true }, finishAs('It is called off.'));
   actions.begin('Call the scheduled switchover off', () => {
     const planned = plannedIn(actions.cluster());
     return {

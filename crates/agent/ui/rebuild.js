@@ -1,12 +1,15 @@
 // A rebuild: the only thing on this page that takes a node's own data away, so it wants the node's name typed.
 
 import { h } from './dom.js';
-import { bytes, counted, plain } from './format.js';
-import { isActive, ROLES } from './model.js';
-import { finish } from './outcome.js';
+import { checkField, inputField, selectField } from './fields.js';
+import { isActive, isWitness } from './model.js';
+import { done, failed, finish, follow, waiting } from './outcome.js';
+import { request } from './parts.js';
+import { jobBar } from './topology.js';
 
 /** @import { Done, Method, RebuildBody } from 'xenon-api' */
-/** @import { Actions, StepView } from './actions.js' */
+/** @import { Actions, Change, StepView } from './actions.js' */
+/** @import { Choice } from './fields.js' */
 
 /**
  * The choices, empty where the agents choose: donor, copy method, limit in MiB/s; and whether the node is rebuilt even if
@@ -14,6 +17,7 @@ import { finish } from './outcome.js';
  * @typedef {{ from: string, method: Method | '', throttle: string, force: boolean }} Form
  */
 
+const BEST_DONOR = 'the best one, a replica if there is one';
 /** @type {[value: Method | '', words: string][]} */
 const METHODS = [
   ['', 'the best one that both servers support'],
@@ -40,9 +44,13 @@ export function rebuild(actions, node) {
  * @returns {StepView}
  */
 function formView(actions, id, form) {
-  const donors = actions.cluster().nodes.filter((node) => node.id !== id && node.role !== 'witness' && node.answers);
-  /** @type {[value: string, words: string][]} */
-  const sources = donors.map((node) => [node.id, `${node.id} (${ROLES[node.role]})`]);
+  const donors = actions.cluster().nodes.filter((node) => node.id !== id && !isWitness(node) && node.answers);
+  /** @type {Choice[]} */
+  const sources = donors.map((node) => [node.id, `${node.id} (${node.row.role})`]);
+  const preview = () => {
+    const body = rebuildBody(form);
+    actions.preview(rebuildPath(id), body, (/** @type {Done} */ plan) => planView(actions, id, body, plan));
+  };
   return {
     content: [
       h(
@@ -52,136 +60,100 @@ function formView(actions, id, form) {
         h('strong', null, id),
         '. Nothing happens before you have seen what would be done.',
       ),
-      select('Donor', [['', 'the best one, a replica if there is one'], ...sources], form.from, (from) =>
-        actions.edit(form, { from }),
-      ),
-      select('Copy method', METHODS, form.method, (method) => actions.edit(form, { method })),
-      h(
-        'label',
-        { class: 'field' },
-        h('span', null, 'Limit in MiB/s (empty: no limit)'),
-        h('input', {
-          type: 'number',
-          min: 1,
-          max: 1_000_000,
-          step: 1,
-          value: form.throttle,
-          on: { input: (event) => actions.edit(form, { throttle: event.currentTarget.value }) },
-        }),
-      ),
-      h(
-        'label',
-        { class: 'choice' },
-        h('input', {
-          type: 'checkbox',
-          checked: form.force,
-          on: { change: (event) => actions.edit(form, { force: event.currentTarget.checked }) },
-        }),
-        h('span', null, 'Even if too few other nodes are healthy'),
-      ),
+      selectField(actions, form, 'from', 'Donor', [['', BEST_DONOR], ...sources]),
+      selectField(actions, form, 'method', 'Copy method', METHODS),
+      inputField(actions, form, 'throttle', 'Limit in MiB/s (0: no limit; empty: as configured)', {
+        type: 'number',
+        min: 0,
+        max: 1_000_000,
+        step: 1,
+      }),
+      checkField(actions, form, 'force', 'Even if too few other nodes are healthy'),
     ],
-    buttons: actions.next('Show what would be done (dry run)', () => {
-      const request = { method: 'POST', body: rebuildBody(form, true) };
-      actions.send('Asking what would be done…', rebuildPath(id), request, (change, answer) => {
-        const typed = { name: '' };
-        change.step = 'plan';
-        change.view = () => planView(actions, id, form, /** @type {Done} */ (answer), typed);
-      });
-    }),
+    buttons: actions.next('Show what would be done (dry run)', preview),
   };
-}
-
-/**
- * @template {string} Value
- * @param {string} label
- * @param {[value: Value, words: string][]} choices
- * @param {Value} chosen
- * @param {(value: Value) => void} onChange
- */
-function select(label, choices, chosen, onChange) {
-  return h(
-    'label',
-    { class: 'field' },
-    h('span', null, label),
-    h(
-      'select',
-      { on: { change: (event) => onChange(/** @type {Value} */ (event.currentTarget.value)) } },
-      choices.map(([value, words]) => h('option', { value, key: `:${value}`, selected: chosen === value }, words)),
-    ),
-  );
 }
 
 /**
  * @param {Actions} actions
  * @param {string} id
- * @param {Form} form
+ * @param {RebuildBody} body
  * @param {Done} plan
- * @param {{ name: string }} typed    what was typed to confirm it
  * @returns {StepView}
  */
-function planView(actions, id, form, plan, typed) {
-  const node = actions.cluster().nodes.find((one) => one.id === id);
-  const has = node?.transactions ? ` It has ${counted(node.transactions, 'transaction')} now.` : '';
+function planView(actions, id, body, plan) {
+  const position = actions.cluster().nodes.find((one) => one.id === id)?.position;
   const begin = () =>
-    actions.send(
-      'Beginning the rebuild…',
-      rebuildPath(id),
-      { method: 'POST', body: rebuildBody(form, false), changes: true },
-      (change, answer) => finish(change, answer, () => progress(actions, id)),
+    actions.send('Beginning the rebuild…', rebuildPath(id), { method: 'POST', body, changes: true }, (change, answer) =>
+      followJob(actions, id, change, answer),
     );
   return {
     content: [
+      request({
+        Donor: body.from ?? BEST_DONOR,
+        'Copy method': new Map(METHODS).get(body.method ?? '') ?? '',
+        Limit: limitWords(body.throttle_mib_s),
+        'Even if too few other nodes are healthy': body.force ? 'yes' : 'no',
+      }),
       h('h3', null, 'What would be done'),
-      h('p', { class: 'said' }, plain(plan.message)),
+      h('p', { class: 'said' }, plan.message),
       h(
         'p',
         { class: 'note warn' },
         h('strong', null, 'The consequence: '),
         `${id} is down until the copy is there. Its own data is removed once it replicates again; `,
-        `its errant transactions are quarantined.${has}`,
+        'its errant transactions are quarantined.',
+        position && ` Its position is ${position}.`,
       ),
-      actions.typedName(id, typed),
+      actions.typedName(id),
     ],
-    buttons: [
-      actions.back(),
-      actions.confirm(`Replace the data of ${id}`, begin, { disabled: !actions.isTyped(id, typed) }),
-    ],
+    buttons: [actions.back(), actions.confirm(`Replace the data of ${id}`, begin, { disabled: !actions.isTyped(id) })],
   };
 }
 
+/** @param {RebuildBody['throttle_mib_s']} limit */
+function limitWords(limit) {
+  if (limit === 0) return 'none';
+  return limit ? `${limit} MiB/s` : 'as configured';
+}
+
 /**
- * How far the rebuild of a node is.
  * @param {Actions} actions
  * @param {string} id
+ * @param {Change} change
+ * @param {unknown} answer
  */
-function progress(actions, id) {
-  const job = actions.cluster().nodes.find((node) => node.id === id)?.status?.job;
-  if (!job) return null;
-  const copied = job.bytes_total > 0 ? `, ${bytes(job.bytes_done)} of ${bytes(job.bytes_total)}` : '';
-  return h(
-    'p',
-    null,
-    isActive(job)
-      ? `Now: ${job.phase}${copied}. It continues if you close this dialog.`
-      : `It is ${job.state}.${job.last_error ? ` ${job.last_error}` : ''}`,
-  );
+function followJob(actions, id, change, answer) {
+  const begunAt = performance.now();
+  const job = () => {
+    const node = actions.cluster().nodes.find((one) => one.id === id);
+    // A status from before the answer has the node's previous job.
+    return node?.answers && actions.askedAt() > begunAt ? node.status.job : null;
+  };
+  const end = () => {
+    const now = job();
+    if (!now || isActive(now)) return null;
+    if (now.state === 'done') return done(`${id} is rebuilt.`);
+    return failed(now.state === 'cancelled' ? 'The rebuild was cancelled.' : `The rebuild has failed: ${now.last_error}`);
+  };
+  follow(change, answer, end, () => {
+    const now = job();
+    return [waiting('The rebuild has begun. It continues if you close this dialog.'), now && jobBar(now)];
+  });
 }
 
 /** @param {string} node */
 function rebuildPath(node) {
-  return `/api/v1/nodes/${encodeURIComponent(node)}/rebuild`;
+  return `api/v1/nodes/${encodeURIComponent(node)}/rebuild`;
 }
 
-/**
- * @param {Form} form
- * @param {boolean} dryRun
- */
-function rebuildBody({ from, method, throttle, force }, dryRun) {
+/** @param {Form} form */
+function rebuildBody({ from, method, throttle, force }) {
   /** @type {RebuildBody} */
-  const body = { force, dry_run: dryRun };
+  const body = { force };
   if (from !== '') body.from = from;
   if (method !== '') body.method = method;
-  if (Number(throttle) >= 1) body.throttle_mib_s = Math.floor(Number(throttle));
+  if (throttle !== '') body.throttle_mib_s = Number(throttle);
   return body;
 }
 

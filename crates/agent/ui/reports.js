@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { eventRow } from './events.js';
 import { ago, clock, day, duration, iso, isNumber, millis, moment, number, zone } from './format.js';
-import { items, pair, transactions } from './parts.js';
+import { gtids, items, pair } from './parts.js';
 import { timeline } from './timeline.js';
 
 /** @import { Report, ReportHead, ReportVote } from 'xenon-api' */
@@ -78,6 +78,12 @@ export function reportsSection(state, { onOpen }) {
     state.reports === null && !state.reportsProblem && h('p', { class: 'empty' }, 'Loading…'),
     state.reportsProblem &&
       h('p', { class: 'note warn' }, `The reports cannot be shown: ${state.reportsProblem.detail}`),
+    state.reportsUnanswered.length > 0 &&
+      h(
+        'p',
+        { class: 'note warn', key: 'unanswered' },
+        `This list may be incomplete: the reports of ${state.reportsUnanswered.join(', ')} are missing, because no answer came.`,
+      ),
     state.reports !== null && reports.length === 0 && h('p', { class: 'empty' }, 'None yet.'),
     reports.length > 0 &&
       h(
@@ -125,16 +131,11 @@ function reportRow(report, onOpen) {
       ),
       h('time', { class: 'aside', datetime: iso(report.began_unix_ms) }, moment(report.began_unix_ms)),
     ),
-    h('td', null, outcome(report)),
+    h('td', null, outcome(report), report.by && h('span', { class: 'gloss' }, `requested by ${report.by}`)),
     h('td', { class: 'from' }, report.old_primary ?? '–'),
     h('td', { class: 'to' }, report.node),
     h('td', { class: isNumber(report.outage_at_most_ms) ? 'number' : 'number none' }, duration(report.outage_at_most_ms)),
-    h(
-      'td',
-      { class: 'wide' },
-      report.outage_cause ?? report.cause,
-      report.by && !report.cause.includes(report.by) ? ` (requested by ${report.by})` : '',
-    ),
+    h('td', { class: 'wide' }, report.outage_cause ?? report.cause),
   );
 }
 
@@ -191,9 +192,9 @@ export function reportBody(report, parts) {
     h(
       'dl',
       { class: 'pairs' },
-      pair('Rescued from the old primary', transactions(report.rescued, 'none')),
+      pair('Rescued from the old primary', gtids(report.rescued)),
       report.rescue_failed && pair('Rescue failed', report.rescue_failed),
-      pair('Quarantined', transactions(report.quarantined, 'none')),
+      pair('Quarantined', gtids(report.quarantined)),
     ),
     h(
       'details',
@@ -287,6 +288,6 @@ function voteRow(vote, at) {
     h('th', { scope: 'row' }, vote.node),
     h('td', { class: 'number' }, number(vote.term)),
     h('td', { class: 'wide' }, vote.granted ? '✓ granted' : `✕ denied: ${vote.why}`),
-    h('td', null, typeof vote.received === 'string' ? transactions(vote.received, 'none') : 'unknown'),
+    h('td', null, typeof vote.received === 'string' ? gtids(vote.received) : 'unknown'),
   );
 }

@@ -2,32 +2,38 @@
 // how far it is.
 
 import { h } from './dom.js';
-import { done, finishWith } from './outcome.js';
-import { items } from './parts.js';
+import { EXACT_TEXT, inputField, selectField } from './fields.js';
+import { isWitness } from './model.js';
+import { done, follow, waiting } from './outcome.js';
+import { items, request } from './parts.js';
 
 /** @import { RestartBody, RollingPlan, RollingWork, SetBody } from 'xenon-api' */
 /** @import { Actions, StepView } from './actions.js' */
 /** @import { Content } from './dom.js' */
+/** @import { Choice } from './fields.js' */
+/** @import { Cluster } from './model.js' */
 
-const PATH = '/api/v1/rolling';
+const PATH = 'api/v1/rolling';
 /** Lines of the work that are shown while it goes on. */
 const SAID_MAX = 6;
 
 /**
- * One piece of work on its way through the dialog.
- * @typedef {{ path: string, body: () => RestartBody | SetBody, consent: string }} Task
+ * One piece of work on its way through the dialog; `values` shows its body.
+ * @typedef {{ path: string, body: RestartBody | SetBody, values: Record<string, string>, consent: string }} Task
  */
 
 /** @param {Actions} actions */
 export function restartServers(actions) {
   const form = { node: '' };
-  /** @type {Task} */
-  const task = {
-    path: `${PATH}/restart`,
-    body: () => (form.node === '' ? {} : { nodes: [form.node] }),
-    consent: 'Restart in this order',
-  };
-  const nodes = () => actions.cluster().nodes.filter((node) => node.role !== 'witness');
+  const preview = () =>
+    askForSteps(actions, {
+      path: `${PATH}/restart`,
+      body: form.node === '' ? {} : { nodes: [form.node] },
+      values: { Restart: form.node || 'all servers' },
+      consent: 'Restart in this order',
+    });
+  /** @returns {Choice[]} */
+  const nodes = () => actions.cluster().nodes.filter((node) => !isWitness(node)).map(({ id }) => [id, id]);
   actions.begin('Restart servers', () => ({
     content: [
       h(
@@ -35,29 +41,20 @@ export function restartServers(actions) {
         null,
         'Use this to apply a changed option file. Each server restarts when the one before has caught up, the primary’s last. Nothing happens before you have seen the steps.',
       ),
-      h(
-        'label',
-        { class: 'field' },
-        h('span', null, 'Which'),
-        h(
-          'select',
-          { on: { change: (event) => actions.edit(form, { node: event.currentTarget.value }) } },
-          ['', ...nodes().map((node) => node.id)].map((id) =>
-            h('option', { value: id, key: `:${id}`, selected: form.node === id }, id === '' ? 'all servers' : id),
-          ),
-        ),
-      ),
+      selectField(actions, form, 'node', 'Which', [['', 'all servers'], ...nodes()]),
     ],
-    buttons: actions.next('Show the steps (dry run)', () => askForSteps(actions, task)),
+    buttons: actions.next('Show the steps (dry run)', preview),
   }));
 }
 
 /** @param {Actions} actions */
 export function setVariables(actions) {
   const form = { text: '' };
-  const settings = () => form.text.split(/\s+/).filter((word) => word !== '');
-  /** @type {Task} */
-  const task = { path: `${PATH}/set`, body: () => ({ settings: settings() }), consent: 'Set on all nodes' };
+  const preview = () => {
+    const settings = form.text.trim().split(/\s+/);
+    const values = { Set: settings.join(' ') };
+    askForSteps(actions, { path: `${PATH}/set`, body: { settings }, values, consent: 'Set on all nodes' });
+  };
   actions.begin('Set variables on all servers', () => ({
     content: [
       h(
@@ -65,21 +62,13 @@ export function setVariables(actions) {
         null,
         'The values are persisted. Every server validates them first; nothing happens before you have seen the steps.',
       ),
-      h(
-        'label',
-        { class: 'field' },
-        h('span', null, 'Variables, as in an option file: max_connections=500 innodb_io_capacity=2000'),
-        h('input', {
-          type: 'text',
-          autocomplete: 'off',
-          autocapitalize: 'off',
-          spellcheck: 'false',
-          maxlength: 2000,
-          on: { input: (event) => actions.edit(form, { text: event.currentTarget.value }) },
-        }),
-      ),
+      inputField(actions, form, 'text', 'Variables, as in an option file: max_connections=500 innodb_io_capacity=2000', {
+        ...EXACT_TEXT,
+        required: true,
+        maxlength: 2000,
+      }),
     ],
-    buttons: actions.next('Show the steps (dry run)', () => askForSteps(actions, task)),
+    buttons: actions.next('Show the steps (dry run)', preview),
   }));
 }
 
@@ -88,11 +77,7 @@ export function setVariables(actions) {
  * @param {Task} task
  */
 function askForSteps(actions, task) {
-  const body = { ...task.body(), dry_run: true };
-  actions.send('Asking what would be done…', task.path, { method: 'POST', body }, (change, answer) => {
-    change.step = 'plan';
-    change.view = () => planView(actions, task, /** @type {RollingPlan} */ (answer));
-  });
+  actions.preview(task.path, task.body, (/** @type {RollingPlan} */ plan) => planView(actions, task, plan));
 }
 
 /**
@@ -105,6 +90,7 @@ function planView(actions, task, plan) {
   const isBlocked = plan.hindrances.length > 0;
   return {
     content: [
+      request(task.values),
       h('h3', null, 'What would be done'),
       h('ol', { class: 'lines plan' }, items(plan.steps)),
       isBlocked
@@ -135,15 +121,19 @@ function planView(actions, task, plan) {
 function begin(actions, task, plan) {
   const before = actions.rolling()?.began_unix_ms;
   // Whoever has read that servers restart agrees to it.
-  const body = 'settings' in task.body() ? { ...task.body(), restart: plan.consequence !== null } : task.body();
-  const progress = () => {
-    const work = actions.rolling();
-    if (!work || work.began_unix_ms === before) return h('p', { class: 'note', role: 'status' }, 'It has begun…');
-    if (!work.ended) return [lines(work), h('p', null, 'It continues if you close this dialog.')];
+  const body = 'settings' in task.body ? { ...task.body, restart: plan.consequence !== null } : task.body;
+  const begun = () => (actions.rolling()?.began_unix_ms === before ? null : actions.rolling());
+  const end = () => {
+    const work = begun();
+    if (!work?.ended) return null;
     return work.ended.ok ? done(work.ended.message) : stopped(work);
   };
+  const progress = () => {
+    const work = begun();
+    return work ? [lines(work), h('p', null, 'It continues if you close this dialog.')] : waiting('It has begun…');
+  };
   actions.send('Beginning…', task.path, { method: 'POST', body, changes: true }, (change, answer) =>
-    finishWith(change, answer, progress),
+    follow(change, answer, end, progress),
   );
 }
 
@@ -163,19 +153,29 @@ function stopped({ ended }) {
 }
 
 /**
- * A line about the work under way, with `button` to stop it.
+ * A line about the work under way, with `button` to stop it. Of work that another agent or `xenoncli` drives, the nodes know
+ * the present step from its claim.
  * @param {RollingWork | null} work
+ * @param {Cluster} cluster
  * @param {Content} button
  */
-export function rollingNote(work, button) {
-  if (!work || work.ended) return null;
-  const now = work.said.at(-1);
-  return h(
-    'div',
-    { key: 'rolling', class: 'note planned' },
-    h('p', null, h('strong', null, `${work.what}`), `, asked by ${work.by}${now ? `: ${now}` : ''}`),
-    button,
-  );
+export function rollingNote(work, cluster, button) {
+  const note = (/** @type {string} */ what, /** @type {string} */ by, /** @type {string | undefined} */ now) =>
+    h(
+      'div',
+      { key: 'rolling', class: 'note planned' },
+      h('p', null, h('strong', null, what), `, asked by ${by}${now ? `: ${now}` : ''}`),
+      button,
+    );
+  if (work && !work.ended) return note(work.what, work.by, work.said.at(-1));
+  const claim = rollingClaim(cluster);
+  if (!claim?.progress) return null;
+  return note(claim.operation === 'upgrade' ? 'rolling upgrade' : 'rolling operation', claim.by, claim.progress);
+}
+
+/** @param {Cluster} cluster */
+function rollingClaim(cluster) {
+  return cluster.nodes.map((node) => (node.answers ? node.status.claim : null)).find((claim) => claim?.progress);
 }
 
 /**
@@ -190,12 +190,15 @@ export function endNotice({ what, ended }) {
 
 /** @param {Actions} actions */
 export function stopRolling(actions) {
+  const isOwn = actions.rolling()?.ended === null;
+  const end = () => {
+    if (!isOwn) return !rollingClaim(actions.cluster()) && done('It has stopped.');
+    const work = actions.rolling();
+    return work?.ended && stopped(work);
+  };
   const stop = () =>
     actions.send('Stopping it…', PATH, { method: 'DELETE', changes: true }, (change, answer) =>
-      finishWith(change, answer, () => {
-        const work = actions.rolling();
-        return work?.ended ? stopped(work) : h('p', { class: 'note', role: 'status' }, change.result);
-      }),
+      follow(change, answer, end, () => waiting(change.result)),
     );
   actions.begin('Stop the work on all servers', () => ({
     content: h('p', null, 'No further server is touched. A restart that is in progress will finish.'),

@@ -1,6 +1,5 @@
 // The sheet over the page: one node or one report whole, as the page's address says, so that it can be passed on.
 
-import { ask, Problem } from './api.js';
 import { h, show } from './dom.js';
 import { span } from './format.js';
 import { Poller } from './live.js';
@@ -9,12 +8,15 @@ import { problemLine } from './outcome.js';
 import { reportBody, reportTitle } from './reports.js';
 
 /** @import { Explanation, Report, ReportHead } from 'xenon-api' */
+/** @import { Problem } from './api.js' */
 /** @import { Content } from './dom.js' */
 /** @import { Cluster, ClusterNode } from './model.js' */
 /** @import { Explained } from './node.js' */
 
 const EXPLAIN_INTERVAL_MS = 3_000;
 const EXPLAIN_TIMEOUT_MS = 4_000;
+/** The agent adds to a report while the old primary recovers. */
+const REPORT_INTERVAL_MS = 2_000;
 const REPORT_TIMEOUT_MS = 10_000;
 
 /** @param {string} id */
@@ -41,7 +43,7 @@ function wanted() {
 export class Sheet {
   /** The address whose sheet is open, or was open last. */
   address = '';
-  /** The report that is open. @type {{ answer: Report | null, problem: Problem | null } | null} */
+  /** The report that is open. @type {{ answer: Report | null, problem: Problem | null, poller: Poller<Report> } | null} */
   report = null;
   /** What the asked agent says of each node, while one is open. @type {Map<string, Explained>} */
   explained = new Map();
@@ -65,7 +67,7 @@ export class Sheet {
     this.isCurrent = isCurrent;
     this.buttons = buttons;
     this.draw = draw;
-    this.explain = new Poller('/api/v1/explain', {
+    this.explain = new Poller('api/v1/explain', {
       everyMs: EXPLAIN_INTERVAL_MS,
       timeoutMs: EXPLAIN_TIMEOUT_MS,
       onAnswer: (/** @type {Explanation} */ { nodes, next, cluster: lines }) => {
@@ -90,16 +92,20 @@ export class Sheet {
     if (this.dialog.open) return;
     if (location.hash === this.address && this.address !== '')
       history.replaceState(null, '', location.pathname + location.search);
-    this.explain.stop();
-    this.report = null;
+    this.stopAsking();
     show(this.dialog);
+  }
+
+  stopAsking() {
+    this.explain.stop();
+    this.report?.poller.stop();
+    this.report = null;
   }
 
   /** Closes it, and forgets what it has shown. */
   close() {
-    this.explain.stop();
+    this.stopAsking();
     this.dialog.close();
-    this.report = null;
     this.explained = new Map();
   }
 
@@ -110,10 +116,9 @@ export class Sheet {
       if (this.dialog.open) this.dialog.close();
       return;
     }
-    this.report = null;
-    this.explain.stop();
+    this.stopAsking();
     if (want.isNode) this.explain.start();
-    else this.fetchReport(want.id);
+    else this.followReport(want.id);
     this.render();
     this.address = location.hash;
     if (!this.dialog.open) this.dialog.showModal();
@@ -122,17 +127,21 @@ export class Sheet {
   }
 
   /** @param {string} id */
-  async fetchReport(id) {
-    /** @type {NonNullable<Sheet['report']>} */
-    const report = { answer: null, problem: null };
-    this.report = report;
-    try {
-      const { value } = await ask(`/api/v1/reports/${encodeURIComponent(id)}`, { timeoutMs: REPORT_TIMEOUT_MS });
-      report.answer = /** @type {Report} */ (value);
-    } catch (error) {
-      report.problem = Problem.from(error);
-    }
-    if (this.report === report) this.draw();
+  followReport(id) {
+    const poller = new Poller(`api/v1/reports/${encodeURIComponent(id)}`, {
+      everyMs: REPORT_INTERVAL_MS,
+      timeoutMs: REPORT_TIMEOUT_MS,
+      onAnswer: (/** @type {Report} */ answer) => {
+        this.report = { answer, problem: null, poller };
+        this.draw();
+      },
+      onProblem: (problem) => {
+        if (this.report) this.report.problem = problem;
+        this.draw();
+      },
+    });
+    this.report = { answer: null, problem: null, poller };
+    poller.start();
   }
 
   render() {
@@ -176,7 +185,8 @@ export class Sheet {
     const { answer = null, problem = null } = this.report ?? {};
     if (answer) {
       const parts = this.reports().filter((head) => head.part_of === answer.id);
-      return { title: reportTitle(answer), body: reportBody(answer, parts) };
+      const old = problem && h('p', { class: 'note warn' }, `Not current: ${problem.message}`);
+      return { title: reportTitle(answer), body: [old, reportBody(answer, parts)] };
     }
     if (problem?.status === 404) {
       const why = 'No node that answers has this report. It may be too old, or its node is down.';

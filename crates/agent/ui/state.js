@@ -32,6 +32,7 @@ import { derive } from './model.js';
  * @property {boolean} gap                        whether events were lost before the page saw them
  * @property {Filter} filter                      of the events
  * @property {ReportHead[] | null} reports        null: not answered yet
+ * @property {string[]} reportsUnanswered         the nodes whose reports are missing
  * @property {Problem | null} reportsProblem
  * @property {Notice[]} notices
  * @property {{ primary?: string | null, states?: string }} announced    to screen readers
@@ -55,6 +56,7 @@ export function emptyState() {
     gap: false,
     filter: { kind: '', node: '', text: '', steps: false },
     reports: null,
+    reportsUnanswered: [],
     reportsProblem: null,
     notices: [],
     announced: {},

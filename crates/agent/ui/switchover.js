@@ -1,15 +1,15 @@
 // A switchover: the new primary, the plan, and the blockers.
 
 import { h } from './dom.js';
-import { duration, isNumber, lag } from './format.js';
-import { ROLES } from './model.js';
-import { done, finish, finishWith } from './outcome.js';
-import { items } from './parts.js';
+import { inputField } from './fields.js';
+import { duration, isNumber } from './format.js';
+import { isWitness } from './model.js';
+import { done, failed, finishAs, follow, waiting } from './outcome.js';
+import { items, request } from './parts.js';
 import { laterTime, timeField } from './planned.js';
-import { behindWords } from './topology.js';
 
 /** @import { SwitchoverBody, SwitchoverPlan } from 'xenon-api' */
-/** @import { Actions, StepView } from './actions.js' */
+/** @import { Actions, Change, StepView } from './actions.js' */
 /** @import { ClusterNode } from './model.js' */
 
 /**
@@ -17,7 +17,7 @@ import { behindWords } from './topology.js';
  * @typedef {{ target: string, wait: string, at: string }} Form
  */
 
-const PATH = '/api/v1/switchover';
+const PATH = 'api/v1/switchover';
 /** What an agent lets a switchover wait, seconds; and one for which nobody waits here. */
 const WAIT_MAX_S = 20;
 const WAIT_LATER_MAX_S = 3_600;
@@ -35,7 +35,7 @@ export function switchOver(actions, target = '') {
  */
 function formView(actions, form) {
   const cluster = actions.cluster();
-  const others = cluster.nodes.filter((node) => node !== cluster.primary && node.role !== 'witness');
+  const others = cluster.nodes.filter((node) => node !== cluster.primary && !isWitness(node));
   return {
     content: [
       h(
@@ -51,27 +51,20 @@ function formView(actions, form) {
         h('legend', null, 'New primary'),
         choice(actions, form, '', 'The best one', 'as the agents choose', false),
         others.map((node) => {
-          const blocker = cannotLead(node);
-          return choice(actions, form, node.id, node.id, blocker ?? describe(node), blocker !== null);
+          const blocker = node.row.cannot_lead;
+          return choice(actions, form, node.id, node.id, blocker ?? describe(node), Boolean(blocker));
         }),
       ),
-      timeField(form.at, (at) => actions.edit(form, { at })),
-      h(
-        'label',
-        { class: 'field' },
-        h('span', null, 'Seconds to wait for blockers to end'),
-        h('input', {
-          type: 'number',
-          min: 0,
-          max: waitMaxS(form),
-          step: 1,
-          value: form.wait,
-          inputmode: 'numeric',
-          on: { input: (event) => actions.edit(form, { wait: event.currentTarget.value }) },
-        }),
-      ),
+      timeField(actions, form),
+      inputField(actions, form, 'wait', 'Seconds to wait for blockers to end', {
+        type: 'number',
+        min: 0,
+        max: laterTime(form.at) ? WAIT_LATER_MAX_S : WAIT_MAX_S,
+        step: 1,
+        inputmode: 'numeric',
+      }),
     ],
-    buttons: actions.next('Show the plan (dry run)', () => askForPlan(actions, form)),
+    buttons: actions.next('Show the plan (dry run)', () => askForPlan(actions, { ...form })),
   };
 }
 
@@ -94,7 +87,7 @@ function choice(actions, form, value, label, why, disabled) {
       value,
       checked: form.target === value,
       disabled,
-      on: { change: () => actions.edit(form, { target: value }) },
+      on: { change: () => actions.edit(form, 'target', value) },
     }),
     h('span', null, h('strong', null, label), ' ', h('span', { class: 'aside' }, why)),
   );
@@ -105,29 +98,26 @@ function choice(actions, form, value, label, why, disabled) {
  * @param {Form} form
  */
 function askForPlan(actions, form) {
-  /** @type {HTMLInputElement | null} */
-  const time = actions.dialog.querySelector('input[type=datetime-local]');
-  // Half a time reads as none, which would be now.
-  if (!time?.reportValidity()) return;
-  /** @type {SwitchoverBody} */
-  const body = { ...chosen(form), dry_run: true };
-  actions.send('Asking what would be done…', PATH, { method: 'POST', body }, (change, answer) => {
-    change.step = 'plan';
-    change.view = () => planView(actions, form, /** @type {SwitchoverPlan} */ (answer));
-  });
+  const old = actions.cluster().primary?.id ?? 'the old primary';
+  actions.preview(PATH, chosen(form), (/** @type {SwitchoverPlan} */ plan) => planView(actions, form, old, plan));
 }
 
 /**
  * @param {Actions} actions
  * @param {Form} form
+ * @param {string} old    the primary when the preview was made
  * @param {SwitchoverPlan} plan
  * @returns {StepView}
  */
-function planView(actions, form, plan) {
-  const old = actions.cluster().primary?.id ?? 'the old primary';
+function planView(actions, form, old, plan) {
   const later = laterTime(form.at);
   return {
     content: [
+      request({
+        'New primary': later && form.target === '' ? 'the best one at that time' : plan.target,
+        When: later?.words ?? 'now',
+        'Wait for blockers': `${waitS(form)} s`,
+      }),
       h('h3', null, 'What would be done'),
       h('ol', { class: 'lines plan' }, items(plan.steps)),
       plan.hindrances.length === 0
@@ -160,8 +150,8 @@ function planView(actions, form, plan) {
     buttons: [
       actions.back(),
       later
-        ? actions.confirm(`Schedule it for ${later.words}`, () => beginLater(actions, form, later.iso))
-        : actions.confirm(`Make ${plan.target} the primary`, () => beginNow(actions, form, plan.target)),
+        ? actions.confirm(`Schedule it for ${later.words}`, () => beginLater(actions, form, later))
+        : actions.confirm(`Make ${plan.target} the primary`, () => beginNow(actions, form, old, plan.target)),
     ],
   };
 }
@@ -169,55 +159,54 @@ function planView(actions, form, plan) {
 /**
  * @param {Actions} actions
  * @param {Form} form
+ * @param {string} old
  * @param {string} target   the one that was shown, even if "the best one" would be another by now
  */
-function beginNow(actions, form, target) {
+function beginNow(actions, form, old, target) {
   const waitMs = waitS(form) * 1000;
   /** @type {SwitchoverBody} */
   const body = { target, wait_ms: waitMs };
   const reportIds = () => new Set(actions.reports().map((report) => report.id));
   const reported = reportIds();
+  const promotion = () =>
+    actions.reports().find((one) => one.node === target && one.outcome === 'promoted' && !reported.has(one.id));
+  let wasPrimary = false;
   /** @param {Set<string>} earlier   the reports when it began: it may have given handovers up while it waited */
-  const progress = (earlier) => {
+  const end = (earlier) => {
     const primary = actions.cluster().primary?.id;
-    if (primary !== target) {
-      const later = actions.reports().filter((one) => !earlier.has(one.id));
-      if (later.some((one) => one.node === primary && one.outcome === 'given_up')) {
-        const text = `The handover was given up, and ${primary} stays the primary. Its report says why.`;
-        return h('p', { key: 'given-up', class: 'note bad', role: 'alert' }, text);
-      }
-      const text = `It has begun: waiting to see ${target} as the primary…`;
-      return h('p', { key: 'begun', class: 'note', role: 'status' }, text);
+    wasPrimary ||= primary === target;
+    const report = promotion();
+    if (report) {
+      const took = report.outage_at_most_ms;
+      const outage = isNumber(took) && h('p', { role: 'status' }, `Clients could not write for ${duration(took)}.`);
+      return [done(`${target} is the primary.`), outage];
     }
-    // Its report comes a moment later.
-    const report = actions.reports().find((one) => one.node === target && !reported.has(one.id));
-    const took = report?.outage_at_most_ms;
-    return [
-      done(`${target} is the primary.`),
-      isNumber(took) && h('p', { role: 'status' }, `Clients could not write for ${duration(took)}.`),
-    ];
+    if (wasPrimary || primary === undefined) return null;
+    if (primary !== old) return failed(`${primary} has become the primary instead. Its report says why.`);
+    const isGivenUp = actions.reports().some((one) => !earlier.has(one.id) && one.node === old && one.outcome === 'given_up');
+    return isGivenUp && failed(`The handover was given up, and ${old} stays the primary. Its report says why.`);
   };
-  actions.send(
-    `Switching over to ${target}…`,
-    PATH,
-    { method: 'POST', body, waitMs, changes: true },
-    (change, answer) => {
-      const earlier = reportIds();
-      finishWith(change, answer, () => progress(earlier));
-    },
-  );
+  // The report comes a moment after the new primary.
+  const progress = () =>
+    wasPrimary ? done(`${target} is the primary.`) : waiting(`It has begun: waiting to see ${target} as the primary…`);
+  const then = (/** @type {Change} */ change, /** @type {unknown} */ answer) => {
+    const earlier = reportIds();
+    follow(change, answer, () => end(earlier), progress);
+  };
+  actions.send(`Switching over to ${target}…`, PATH, { method: 'POST', body, waitMs, changes: true }, then);
 }
 
 /**
  * @param {Actions} actions
  * @param {Form} form
- * @param {string} at
+ * @param {{ iso: string, words: string }} later
  */
-function beginLater(actions, form, at) {
+function beginLater(actions, form, later) {
   // Without a target the agents choose the best one, at that time.
   /** @type {SwitchoverBody} */
-  const body = { ...chosen(form), wait_ms: waitS(form) * 1000, at };
-  actions.send('Scheduling it…', PATH, { method: 'POST', body, changes: true }, finish);
+  const body = { ...chosen(form), wait_ms: waitS(form) * 1000, at: later.iso };
+  const then = finishAs(`The switchover is scheduled for ${later.words}.`);
+  actions.send('Scheduling it…', PATH, { method: 'POST', body, changes: true }, then);
 }
 
 /** @param {Form} form */
@@ -226,14 +215,8 @@ function chosen({ target }) {
 }
 
 /** @param {Form} form */
-function waitMaxS(form) {
-  return laterTime(form.at) ? WAIT_LATER_MAX_S : WAIT_MAX_S;
-}
-
-/** @param {Form} form */
 function waitS(form) {
-  const value = Math.floor(Number(form.wait));
-  return Number.isFinite(value) ? Math.min(waitMaxS(form), Math.max(0, value)) : 0;
+  return Number(form.wait);
 }
 
 /**
@@ -248,21 +231,8 @@ function patience(isLater, seconds) {
   return 'The switchover will be refused. Go back to set how long to wait.';
 }
 
-/**
- * The plain reasons why a node cannot lead; the agents check the others.
- * @param {ClusterNode} node
- */
-export function cannotLead(node) {
-  if (!node.answers) return 'does not answer';
-  if (node.status.state === 'INVALID') return 'INVALID: it has errant transactions';
-  if (node.role !== 'replica' && node.role !== 'leader') return `${ROLES[node.role]}: it cannot lead in this role`;
-  if (node.priority === 0) return 'priority 0: it leads only as a last resort';
-  return null;
-}
-
 /** @param {ClusterNode} node */
-function describe(node) {
-  const parts = [node.behind ? `behind: ${behindWords(node.behind)}` : 'position unknown'];
-  if (node.lagS !== null) parts.push(`lag ${lag(node.lagS)}`);
-  return parts.join(', ');
+function describe({ row }) {
+  const behind = row.behind_text ? `${row.behind_text} trx behind` : 'position unknown';
+  return row.lag ? `${behind}, lag ${row.lag}` : behind;
 }

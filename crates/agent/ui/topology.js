@@ -1,15 +1,15 @@
 // The cluster as a tree: the primary on top, below it who follows it, and beside it who follows nobody.
 
 import { h } from './dom.js';
-import { ago, bytes, counted, lag, minute, number, span } from './format.js';
-import { isActive, LAG_NOTED_S, ROLES, trees } from './model.js';
+import { ago, bytes, counted, exactly, minute, span } from './format.js';
+import { isActive, isWitness, trees } from './model.js';
 import { endpointOf } from './names.js';
 import { pair } from './parts.js';
 import { trends } from './trends.js';
 
-/** @import { JobStatus } from 'xenon-api' */
+/** @import { JobStatus, StoreStatus } from 'xenon-api' */
 /** @import { Content } from './dom.js' */
-/** @import { Behind, Cluster, ClusterNode, Level, Tree } from './model.js' */
+/** @import { Cluster, ClusterNode, Tree } from './model.js' */
 /** @import { KeptHistory } from './trends.js' */
 
 /** More replicas do not fit beside each other. */
@@ -79,7 +79,7 @@ function widest({ below }) {
 
 /** @param {Tree[]} alone */
 function titleOf(alone) {
-  return alone.every(({ node }) => node.role === 'witness') ? 'Beside it' : 'Not replicating';
+  return alone.every(({ node }) => isWitness(node)) ? 'Beside it' : 'Not replicating';
 }
 
 /**
@@ -123,16 +123,14 @@ function wire(node) {
 
 /** @param {ClusterNode} node */
 function wireState(node) {
-  const { io_running: isReceiving = false, sql_running: isApplying = false } = node.replication ?? {};
-  const { source } = node;
+  const { row, source, status } = node;
   // The lag behind a server that is dead says nothing.
-  if (source && (source.serverDown || (node.current && !source.answers && !source.agentDown)))
+  if (source && ['down', 'no answer', 'unknown'].includes(source.row.server))
     return { state: 'broken', words: 'source is down' };
-  if (!isReceiving && !isApplying) return { state: 'broken', words: 'replication stopped' };
-  if (!isReceiving) return { state: 'broken', words: 'receiver stopped' };
-  if (!isApplying) return { state: 'broken', words: 'applier stopped' };
-  const words = node.lagS === null ? 'lag unknown' : `lag ${lag(node.lagS)}`;
-  return { state: node.lagS !== null && node.lagS >= LAG_NOTED_S ? 'slow' : 'good', words };
+  const replication = status?.mysql.replication;
+  if (!replication?.io_running || !replication.sql_running) return { state: 'broken', words: row.lag || 'stopped' };
+  const lags = node.findings.some(({ code }) => code === 'replication-lag');
+  return { state: lags ? 'slow' : 'good', words: `lag ${row.lag || 'unknown'}` };
 }
 
 const MARKS = {
@@ -143,11 +141,12 @@ const MARKS = {
 };
 
 /**
- * Sign and word for a level.
- * @param {Level} level
+ * Sign and word for a node's level.
+ * @param {ClusterNode} node
  */
-export function mark(level) {
-  const [sign, word] = MARKS[level];
+export function mark({ level, row }) {
+  const isOut = level === 'off' && row.role_code === 'maintenance';
+  const [sign, word] = isOut ? ['○', 'out of service'] : MARKS[level];
   return h(
     'span',
     { class: `mark ${level}` },
@@ -168,13 +167,17 @@ function card(node, source, { onOpen, histories }) {
   const said = node.findings.filter((finding) => !finding.note && !(job && finding.code === 'repairing'));
   return h(
     'article',
-    { class: `card ${node.level} ${node.role}`, 'data-node': node.id, 'aria-label': `${node.id}, ${roleWord(node)}` },
+    {
+      class: `card ${node.level} ${node.row.role_code}`,
+      'data-node': node.id,
+      'aria-label': `${node.id}, ${roleWord(node)}`,
+    },
     h(
       'div',
       { class: 'card-head' },
-      mark(node.level),
+      mark(node),
       h('span', { class: `role ${roleClass(node)}` }, roleWord(node)),
-      h('span', { class: 'state' }, stateWord(node)),
+      h('span', { class: 'aside site-name' }, node.row.site && `site ${node.row.site}`),
     ),
     h(
       'button',
@@ -183,7 +186,7 @@ function card(node, source, { onOpen, histories }) {
     ),
     endpointLine(node.id),
     source && h('p', { class: 'unseen' }, `follows ${source.id}`),
-    status && h('dl', { class: 'facts' }, facts(node)),
+    h('dl', { class: 'facts' }, facts(node)),
     job && jobBar(job),
     h(
       'ul',
@@ -210,80 +213,39 @@ export function endpointLine(id) {
 }
 
 /**
- * A node that does not answer is shown as what it was, and said to have been it.
+ * A node's role as `xenoncli status` shows it, and what the node was before its fault.
  * @param {ClusterNode} node
  */
-export function roleWord(node) {
-  if (node.maintenance) return 'MAINTENANCE';
-  const before = node.wasPrimary ? ROLES.primary : ROLES[node.role];
-  if (node.answers && !node.current) return `was ${before}`;
-  if (node.answers && node.serverDown) return node.wasPrimary ? `SERVER DOWN (was ${before})` : 'SERVER DOWN';
-  if (node.current && node.wasPrimary) return `${jobWord(node) ?? 'CLOSED'} (was ${before})`;
-  if (node.current) return jobWord(node) ?? ROLES[node.role];
-  const word = node.agentDown ? 'AGENT DOWN' : 'NO ANSWER';
-  return node.status || node.wasPrimary ? `${word} (was ${before})` : word;
-}
-
-/**
- * What a node is while another one's data, or a backup's, replaces its own.
- * @param {ClusterNode} node
- */
-function jobWord({ status }) {
-  if (!status?.job || !isActive(status.job)) return null;
-  return { rebuild: 'REBUILDING', restore: 'RESTORING', backup: null }[status.job.kind];
+export function roleWord({ row, answers, current, formerRole }) {
+  if (answers && !current) return `was ${row.role}`;
+  return formerRole && formerRole !== row.role ? `${row.role} (was ${formerRole})` : row.role;
 }
 
 /** @param {ClusterNode} node */
 export function roleClass(node) {
-  if (node.maintenance) return 'unknown';
-  if (node.current && (node.serverDown || node.wasPrimary)) return 'dead';
-  return node.current ? node.role : 'unknown';
+  if (node.level === 'bad') return 'dead';
+  return node.current ? node.row.role_code : 'unknown';
 }
 
-/** What the agent of a node in this role is when nothing is unusual. */
-const USUAL_STATES = {
-  primary: 'LEADER',
-  replica: 'FOLLOWER',
-  idle: 'IDLE',
-  standby: 'IDLE',
-  learner: 'LEARNER',
-  leader: 'LEADER',
-  witness: 'FOLLOWER',
-  unknown: '',
-};
-
 /** @param {ClusterNode} node */
-function stateWord(node) {
-  if (!node.answers) return null;
-  const { state } = node.status;
-  return state === USUAL_STATES[node.role] ? null : state;
+export function serverWords({ row, status }) {
+  return status?.mysql.version ? `${status.mysql.version} · ${row.server}` : row.server;
 }
 
 /** @param {ClusterNode} node */
 function facts(node) {
-  const { status } = node;
-  if (!status) return null;
-  const { mysql, mysqld } = status;
+  const { row, status } = node;
   /** @type {Content[]} */
   const out = [];
   const say = (/** @type {string} */ name, /** @type {Content[]} */ ...value) => out.push(pair(name, ...value));
-  if (node.role === 'witness') {
-    say('Server', 'none: it votes only');
-    return out;
-  }
-  say(
-    'Server',
-    mysql.version ? `${mysql.version} · ` : '',
-    !mysqld.running && 'stopped',
-    mysqld.running && (mysql.alive ? (mysql.writable ? 'read-write' : 'read-only') : 'not serving'),
-  );
-  if (node.transactions !== null) say(mysql.alive ? 'Position' : 'Last seen', `${number(node.transactions)} trx`);
-  if (node.behind) say('Behind', behindWords(node.behind));
-  if (node.maintenance) say('Until', node.maintenance.until);
+  say('Server', serverWords(node));
+  if (node.position) say(row.position ? 'Position' : 'Last seen', node.position);
+  if (row.behind_text) say('Behind', `${row.behind_text} trx`);
+  if (row.maintenance_until_unix_ms) say('Until', minute(row.maintenance_until_unix_ms));
+  if (!status) return out;
   const here = (status.service_address ?? []).filter((one) => one.state === 'here').map((one) => one.address);
   if (here.length > 0) say('Address', here.join(', '));
-  const semiSync = semiSyncWords(node);
-  if (semiSync && mysql.alive) say('Semi-sync', semiSync);
+  if (row.semi_sync) say('Semi-sync', row.semi_sync);
   const flow = status.flow_control;
   if (typeof flow?.expected_failover_ms === 'number') {
     const seconds = (flow.expected_failover_ms / 1000).toFixed(1);
@@ -293,43 +255,31 @@ function facts(node) {
   else if (flow?.held_percent) say('Throttling', `commits are held ${flow.held_percent} % of the time`);
   else if (flow?.delay_us) say('Throttling', `commits wait ${(flow.delay_us / 1000).toFixed(1)} ms`);
   if (flow?.paced?.length) say('Paced', flow.paced.map((account) => `${account.user} from ${account.client}`).join(', '));
-  const store = status.backups;
-  if (store) {
-    const newest = store.windows?.at(-1);
-    say('Restorable', newest ? `${minute(newest.from_unix_ms ?? 0)} to ${minute(newest.until_unix_ms ?? 0)}` : 'nothing yet');
-    if (store.gaps) say('Archive', counted(store.gaps, 'gap'));
-    if (store.last_backup) say('Last backup', `${ago(store.last_backup.unix_ms ?? 0)}, ${bytes(store.last_backup.bytes)}`);
-    if (store.last_drill) say('Last drill', `${store.last_drill.error ? 'FAILED' : 'passed'} ${ago(store.last_drill.unix_ms ?? 0)}`);
-  }
-  return out;
+  return status.backups ? [out, storeFacts(status.backups)] : out;
 }
 
 /**
- * In words: `0`, or how many are to be fetched and applied.
- * @param {Behind} behind
+ * The times are exact, because a restore to a time just outside a window is refused.
+ * @param {StoreStatus} store
  */
-export function behindWords(behind) {
-  if (behind.total === 0n && behind.apply === 0n) return '0 trx';
-  const parts = [];
-  if (behind.fetch > 0n) parts.push(`${number(behind.fetch)} to fetch`);
-  if (behind.apply > 0n) parts.push(`${number(behind.apply)} to apply`);
-  return parts.length > 0 ? parts.join(', ') : `${number(behind.total)} trx`;
+function storeFacts({ windows = [], gaps, last_backup: backup, last_drill: drill }) {
+  const periods = windows.map(({ from_unix_ms: from = 0, until_unix_ms: until = 0 }) =>
+    h('p', null, `${exactly(from)} to ${exactly(until)}`),
+  );
+  return [
+    pair('Restorable', periods.length > 0 ? periods : 'nothing until a backup is complete'),
+    Boolean(gaps) && pair('Archive', counted(gaps ?? 0, 'gap')),
+    backup && pair('Last backup', `${ago(backup.unix_ms ?? 0)}, ${bytes(backup.bytes)}`),
+    (backup || drill) && pair('Last drill', drillWords(drill)),
+  ];
 }
 
-/**
- * What semi-sync does on a node, or nothing where it has no part in it.
- * @param {ClusterNode} node
- */
-export function semiSyncWords(node) {
-  if (!node.status) return null;
-  const { mysql } = node.status;
-  if (node.role === 'primary' || node.role === 'leader') {
-    if (!mysql.semi_sync_source) return 'not installed';
-    const [on, wanted, clients] = mysql.semi_sync_source;
-    return on ? `waits for ${number(wanted)} of ${number(clients)}` : 'off: commits do not wait';
-  }
-  if (mysql.semi_sync_replica === null || mysql.semi_sync_replica === undefined) return null;
-  return mysql.semi_sync_replica ? 'acknowledges' : 'does not acknowledge';
+/** @param {StoreStatus['last_drill']} drill */
+function drillWords(drill) {
+  if (!drill) return 'No scheduled drill has proved a restore.';
+  if (!drill.error) return `passed ${ago(drill.unix_ms ?? 0)}`;
+  const passed = drill.passed_unix_ms ? ago(drill.passed_unix_ms) : 'never';
+  return `FAILED ${ago(drill.unix_ms ?? 0)}. Last proved restore: ${passed}.`;
 }
 
 /**

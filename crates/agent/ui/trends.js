@@ -2,7 +2,6 @@
 
 import { h } from './dom.js';
 import { isNumber, lag, number, span } from './format.js';
-import { LAG_NOTED_S } from './model.js';
 
 /** @import { NodeHistory } from 'xenon-api' */
 /** @import { Description } from './dom.js' */
@@ -15,6 +14,8 @@ import { LAG_NOTED_S } from './model.js';
 
 /** Samples side by side at least, ten minutes: an agent that was just started has few of them. */
 const WIDTH_MIN = 20;
+/** A line of lag that reaches this is highlighted. */
+const LAG_NOTED_MS = 10_000;
 /** The height of a line, in the units of its drawing. */
 const HEIGHT = 20;
 
@@ -65,7 +66,7 @@ function draw(history) {
   ];
   const late = (/** @type {number} */ ms) => lag(ms / 1000);
   if (isReplica)
-    all.unshift({ name: 'Lag', values: history.lag_ms, words: late, top: 1_000, noted: LAG_NOTED_S * 1_000 });
+    all.unshift({ name: 'Lag', values: history.lag_ms, words: late, top: 1_000, noted: LAG_NOTED_MS });
   const samples = Math.max(WIDTH_MIN, history.connections.length);
   const since = span(samples * history.every_s).replace(/ 0 (min|s)$/, '');
   return h(
