@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use xenon_api::NodeStatus;
+use xenon_api::{Event, EventKind, NodeStatus};
 use xenon_config::Endpoint;
 use xenon_diagnosis::unambiguous_names;
 use xenon_election::NodeId;
@@ -177,6 +177,15 @@ impl Names {
         renamed.ok().and_then(Result::ok).unwrap_or(thing)
     }
 
+    /// Does the same for an event. A change of the member list keeps its text, which can say what an endpoint is named.
+    pub(crate) fn substitute_event(&self, event: &Event) -> Event {
+        let mut shown = self.substitute_all(event.clone());
+        if event.kind == EventKind::Config {
+            shown.text.clone_from(&event.text);
+        }
+        shown
+    }
+
     fn rename(&self, value: &mut Value) {
         match value {
             Value::String(text) => *text = self.substitute(text),
@@ -228,9 +237,7 @@ fn replace_endpoint(text: &str, endpoint: &str, name: &str) -> String {
         let after = found.get(endpoint.len()..).unwrap_or_default();
         let is_part = |letter: char| letter.is_alphanumeric() || "-_./@[".contains(letter);
         let begins = !before.chars().next_back().or(result.chars().next_back()).is_some_and(is_part);
-        // Keep the endpoint in the event that announces a node's name.
-        let ends = !after.starts_with(|letter: char| letter.is_alphanumeric() || letter == '/')
-            && !after.starts_with(" is named ");
+        let ends = !after.starts_with(|letter: char| letter.is_alphanumeric() || letter == '/');
         result.push_str(before);
         result.push_str(if begins && ends { name } else { endpoint });
         rest = after;
@@ -318,7 +325,6 @@ mod tests {
             ("10.0.0.1:88011, 110.0.0.1:8801", "10.0.0.1:88011, 110.0.0.1:8801"),
             ("see http://10.0.0.1:8801/", "see http://10.0.0.1:8801/"),
             ("10.0.0.1:3306", "10.0.0.1:3306"),
-            ("10.0.0.1:8801 is named db1", "10.0.0.1:8801 is named db1"),
             ("", ""),
         ] {
             assert_eq!(names.substitute(text), result);

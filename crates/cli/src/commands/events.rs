@@ -282,7 +282,7 @@ impl Lines {
         let mut print = || {
             for event in events {
                 let line = match self.output {
-                    Output::Table => shown(&self.names.substitute_all(event.clone()), self.width),
+                    Output::Table => shown(&self.names.substitute_event(event), self.width),
                     Output::Json => serde_json::to_string(event)?,
                 };
                 writeln!(out, "{line}")?;

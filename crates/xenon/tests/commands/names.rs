@@ -113,6 +113,11 @@ fn text_uses_names_and_json_uses_endpoints() {
     let events = stage.run(0, "events");
     assert!(events.out.contains("  db1  election  db2 votes for db1\n"), "{events:?}");
     assert_eq!(stage.run(0, "events -o json").json()["node"], json!(ids[0]));
+
+    let naming = format!("{} is named db2", ids[1]);
+    stage.agents[0].event(EventKind::Config, &naming);
+    let events = stage.run(0, "events --kind config");
+    assert!(events.out.contains("  db1  config ") && events.out.contains(&naming), "{events:?}");
 }
 
 #[test]

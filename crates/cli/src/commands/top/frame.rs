@@ -75,7 +75,7 @@ impl History {
             commits_per_s: leader.and_then(|leader| self.speed(leader, now)),
             state: Some(health.state),
             warnings: warnings.map(|text| names.substitute(&text)).collect(),
-            events: events.iter().map(|event| names.substitute_all(event.clone())).collect(),
+            events: events.iter().map(|event| names.substitute_event(event)).collect(),
             silent: if statuses.is_empty() { failure } else { None },
         }
     }
