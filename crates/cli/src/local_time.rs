@@ -16,7 +16,7 @@ pub(crate) fn second(unix_ms: u64) -> String {
 /// `10:43`, or `2026-11-28 10:43` if that is not today.
 pub(crate) fn minute(unix_ms: u64) -> String {
     let time = zoned(unix_ms);
-    let format = if time.date() == zoned(now_ms()).date() { "%H:%M" } else { "%Y-%m-%d %H:%M" };
+    let format = if time.date() == zoned(xenon_host::unix_ms()).date() { "%H:%M" } else { "%Y-%m-%d %H:%M" };
     time.strftime(format).to_string()
 }
 

@@ -1,6 +1,6 @@
 //! `maintenance`, and a pause with an end.
 
-use crate::fixture::{Stage, done, lead};
+use crate::fixture::{Stage, lead};
 use std::time::{SystemTime, UNIX_EPOCH};
 use xenon_api::Request;
 

@@ -1,6 +1,6 @@
 //! `rolling restart` and `rolling set`: the order of requests, aborts and their messages.
 
-use crate::fixture::{Stage, done, join, lead, refused};
+use crate::fixture::{Stage, join, lead, refused};
 use crate::top::Terminal;
 use serde_json::json;
 use std::sync::{Arc, Mutex};
