@@ -104,6 +104,7 @@ fn me() -> Recipient {
         version: "9.7.4".to_owned(),
         failed_donor: None,
         failures: 0,
+        copies_logically: false,
     }
 }
 
@@ -113,6 +114,14 @@ fn a_failed_donor_is_chosen_only_if_there_is_no_other() {
     let chosen = |all: &[Candidate]| choose(all, &recipient, None).map(|best| best.id.clone());
     assert_eq!(chosen(&[replica("a"), primary("p")]), Ok("p".to_owned()));
     assert_eq!(chosen(&[replica("a")]), Ok("a".to_owned()));
+}
+
+#[test]
+fn a_logical_copy_that_failed_on_the_primary_moves_to_a_replica_with_xa() {
+    let recipient =
+        Recipient { failed_donor: Some("p".to_owned()), failures: 1, copies_logically: true, ..me() };
+    let members = [Candidate { clone_may_deadlock: true, ..replica("a") }, primary("p")];
+    assert_eq!(choose(&members, &recipient, None).map(|best| best.id.as_str()), Ok("a"));
 }
 
 #[test]

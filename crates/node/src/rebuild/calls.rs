@@ -10,7 +10,7 @@ use xenon_api::{BlockCause, BlockedRepair, EventKind, Maintenance, RebuildOption
 use xenon_election::{LeaderInfo, NodeId, State};
 use xenon_gtid::GtidSet;
 use xenon_plan::observation::ReceiverState;
-use xenon_plan::rebuild::{Ended, Journal, Phase, Recipient};
+use xenon_plan::rebuild::{CopyMethod, Ended, Journal, Phase, Recipient};
 use xenon_plan::repeat::Circumstances;
 
 /// A check that was refused is repeated at this interval.
@@ -356,6 +356,9 @@ impl Rebuild {
                 received: received.unwrap_or_default(),
                 failed_donor: (failures > 0).then(|| self.donor_name()),
                 failures,
+                copies_logically: self
+                    .active_job()
+                    .is_some_and(|job| job.journal.method == CopyMethod::Logical),
                 version: server.map(|server| server.version.clone()).unwrap_or_default(),
             },
             me,

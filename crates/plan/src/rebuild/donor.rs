@@ -68,6 +68,8 @@ pub struct Recipient {
     pub failed_donor: Option<String>,
     /// The number of failed attempts.
     pub failures: u32,
+    /// The last attempt made a logical copy, which XA transactions do not endanger.
+    pub copies_logically: bool,
 }
 
 /// No member can be the donor.
@@ -206,11 +208,13 @@ pub fn choose<'a>(
 fn rank<'a>(candidate: &'a Candidate, recipient: &Recipient) -> impl Ord + use<'a> {
     let lag = candidate.lag_s.unwrap_or(0);
     let has_failed = recipient.failed_donor.as_ref() == Some(&candidate.id);
+    // A logical copy of the primary gives way to each schema change, whereas a replica's applier can wait.
+    let may_deadlock = candidate.clone_may_deadlock && !recipient.copies_logically;
     (
         !can_clone(&candidate.version, &recipient.version),
-        candidate.clone_may_deadlock && recipient.failures < FAILURES_BEFORE_XA_REPLICA,
+        may_deadlock && recipient.failures < FAILURES_BEFORE_XA_REPLICA,
         has_failed && recipient.failures >= FAILURES_BEFORE_OTHER_DONOR,
-        candidate.clone_may_deadlock,
+        may_deadlock,
         candidate.leads,
         candidate.is_far,
         !candidate.idle,
