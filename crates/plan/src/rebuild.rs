@@ -150,6 +150,9 @@ pub struct Journal {
     /// The old data is kept whole, because the cluster's GTIDs may not cover all of it.
     #[serde(default)]
     pub foreign: bool,
+    /// S5.7: the old data may have rows that the primary has lost, so it is kept beside the quarantine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_old_data: bool,
     /// How many attempts have begun.
     pub tries: u32,
     /// Why the last attempt failed.

@@ -79,7 +79,7 @@ impl Rebuild {
                     && record.possible_loss.as_ref().is_some_and(|loss| loss.rows && loss.forced);
                 job.journal.foreign |=
                     predates_repair || record.possible_loss.as_ref().is_some_and(|loss| loss.has_shrunk());
-                job.journal.foreign |= cx.server.may_have_rows_that_primary_lost();
+                job.journal.keeps_old_data = cx.server.may_have_rows_that_primary_lost();
                 job.journal.errant = record.errant.clone();
                 self.enter(
                     cx,

@@ -27,6 +27,8 @@ pub(crate) struct Dropped {
     pub(crate) reason: String,
     pub(crate) why: String,
     pub(crate) circumstances: Circumstances,
+    /// The old data stays even after the quarantine.
+    pub(crate) keeps_old_data: bool,
 }
 
 /// Removes the work directory, and the old data unless it must be kept. Returns a message about anything kept.
@@ -48,11 +50,10 @@ pub(crate) async fn clean(
     }
     let aside: Vec<_> = aside.iter().map(|dir| dir.display().to_string()).collect();
     let aside = aside.join(" and ");
-    let Some(dropped) = &order.dropped else {
-        return Ok(Some(format!(
-            "the old data may hold the only copy of some rows and is kept in {aside}: check it, then remove it"
-        )));
-    };
+    let kept_whole = format!(
+        "the old data may hold the only copy of some rows and is kept in {aside}: check it, then remove it"
+    );
+    let Some(dropped) = &order.dropped else { return Ok(Some(kept_whole)) };
     let old = old_data(order, dropped, swap);
     // Search even if no errant transactions are known: the server may have died before they were observed.
     match quarantine_old_data(&old, QUARANTINE_BYTES_MAX, QUARANTINE_LIMITS).await {
@@ -60,6 +61,10 @@ pub(crate) async fn clean(
             let quarantined = kept
                 .as_ref()
                 .map(|dir| format!("transactions that only its old data had are kept in {}", dir.display()));
+            let and_quarantine = quarantined.as_ref().map(|text| format!("; {text}")).unwrap_or_default();
+            if dropped.keeps_old_data {
+                return Ok(Some(format!("{kept_whole}{and_quarantine}")));
+            }
             let members = members_with_history(order, other_servers);
             let tables = Box::pin(lost_tables(&old, kept, &order.mysql_client, members)).await?;
             if tables.is_empty() {
@@ -68,10 +73,9 @@ pub(crate) async fn clean(
             }
             let tables: Vec<_> = tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect();
             let tables = xenon_plan::brief_list(tables.iter().map(String::as_str), TABLES_SHOWN);
-            let quarantined = quarantined.map(|text| format!("; {text}")).unwrap_or_default();
             Ok(Some(format!(
                 "the old data has tables that the copy lacks ({tables}), and is kept in {aside}: check it, then \
-                 remove it{quarantined}"
+                 remove it{and_quarantine}"
             )))
         }
         Err(why) => {

@@ -172,6 +172,7 @@ fn copy_request(context: &Context, order: &PhaseRequest, places: CopyPaths) -> c
             reason: dropped.reason.clone(),
             why: dropped.why.clone(),
             circumstances: dropped.circumstances.clone(),
+            keeps_old_data: journal.keeps_old_data,
         }),
         import: None,
     }
