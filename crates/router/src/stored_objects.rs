@@ -8,7 +8,8 @@ use crate::server::{Failure, MALFORMED, Server, Value, with_deadline};
 use crate::sql::leftover::{
     FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, TRIGGER_CHANGES, VIEW_CHANGES,
 };
-use crate::sql::{changes_session, state_used_by};
+use crate::sql::{Binlog, Statement, Syntax, changes_session, state_used_by};
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -52,6 +53,8 @@ pub(crate) struct StoredObjects {
     has_writing_view: AtomicBool,
     /// The last scan has found a MariaDB server whose user tables are all in InnoDB.
     has_only_innodb: AtomicBool,
+    /// The names of the procedures that switch the binary log off, themselves or through another one.
+    unlogged_procedures: watch::Sender<BTreeSet<Vec<u8>>>,
 }
 
 impl StoredObjects {
@@ -70,6 +73,10 @@ impl StoredObjects {
 
     pub(crate) fn have_only_innodb(&self) -> bool {
         self.has_only_innodb.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn switch_binlog_off_in(&self, statement: &Statement) -> bool {
+        statement.called.iter().any(|name| self.unlogged_procedures.borrow().contains(name))
     }
 
     /// Waits a bounded time for a running scan.
@@ -100,6 +107,7 @@ impl StoredObjects {
                     self.has_only_innodb.store(*has_only_innodb, Ordering::Relaxed);
                     let takes_locks = objects.iter().any(|object| object.definition.contains("get_lock"));
                     self.takes_locks.store(takes_locks, Ordering::Relaxed);
+                    self.unlogged_procedures.send_replace(unlogged_procedures(objects));
                     self.has_writing_view.store(has_writing_view(objects), Ordering::Relaxed);
                 })
                 .map(|(objects, _)| combined_use(&objects, known.unwrap_or_default()))
@@ -198,6 +206,27 @@ fn combined_use(objects: &[Object], known: u16) -> u16 {
     // If a statement calls a routine, its session already expects locks and variables.
     listed_in(objects, "routines")
         .fold(used, |used, routine| used | use_of(routine) & !(HIDDEN_LOCKS | HIDDEN_VARIABLES))
+}
+
+fn unlogged_procedures(objects: &[Object]) -> BTreeSet<Vec<u8>> {
+    let parse = |routine: &Object| {
+        (
+            routine.name.clone().into_bytes(),
+            Statement::parse(routine.definition.as_bytes(), Syntax::default()),
+        )
+    };
+    let mut others: Vec<_> = listed_in(objects, "routines").map(parse).collect();
+    let mut names = BTreeSet::new();
+    loop {
+        let is_unlogged = |body: &Statement| {
+            body.binlog != Binlog::Kept || body.called.iter().any(|name| names.contains(name))
+        };
+        let found: Vec<_> = others.extract_if(.., |(_, body)| is_unlogged(body)).collect();
+        if found.is_empty() {
+            return names;
+        }
+        names.extend(found.into_iter().map(|(name, _)| name));
+    }
 }
 
 fn has_writing_view(objects: &[Object]) -> bool {

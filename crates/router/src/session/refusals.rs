@@ -15,6 +15,9 @@ impl Session {
     }
 
     fn bypasses_binary_log(&self, statement: &Statement) -> bool {
+        if self.context.shared.stored_objects.switch_binlog_off_in(statement) {
+            return true;
+        }
         match statement.binlog {
             // A procedure, `init_connect` or a computed value may have switched the log off.
             Binlog::Kept => self.state.is_unlogged && statement.may_write(),

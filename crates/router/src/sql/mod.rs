@@ -136,6 +136,8 @@ pub(crate) struct Statement {
     pub(crate) reads: u16,
     pub(crate) renews: u16,
     pub(crate) calls_procedure: bool,
+    /// The parts of the names after `CALL`, in lower case.
+    pub(crate) called: Vec<Vec<u8>>,
     /// The text runs statements that the port cannot see, and that need not be in any stored object.
     pub(crate) is_dynamic: bool,
     pub(crate) may_call_function: bool,
@@ -184,6 +186,7 @@ impl Statement {
         let mut open_blocks = 0;
         while !lexer.rest.is_empty() {
             let earlier_binlog = statement.binlog;
+            let earlier_calls = statement.called.len();
             let mut first = lexer.next_token();
             if first.is("set") && lexer.accept(&["statement"]) {
                 // MariaDB reports the variables of SET STATEMENT … FOR, although it restores them afterwards.
@@ -207,6 +210,7 @@ impl Statement {
                 // The body of a stored program does not run now.
                 if open_blocks > 0 {
                     statement.binlog = earlier_binlog;
+                    statement.called.truncate(earlier_calls);
                 }
                 open_blocks = blocks_after(open_blocks, first, lexer);
                 statement.scan(first, &mut lexer);
@@ -322,6 +326,7 @@ impl Statement {
             b"rollback" if rest.has(&["to"]) => return Kind::Read,
             b"rollback" => return Kind::Rollback,
             b"call" => {
+                self.note_step(first, rest);
                 self.calls_procedure = true;
                 return Kind::Compound;
             }
@@ -357,6 +362,7 @@ impl Statement {
             b"kill" => self.kill(rest, text_len),
             _ if first
                 .is_any(&["execute", "begin", "if", "case", "for", "while", "loop", "repeat", "declare"])
+                || first.is_any(&["else", "elseif", "when"])
                 || rest.peek() == Token::Symbol(b':') =>
             {
                 self.dynamic_sql(rest);
@@ -370,19 +376,34 @@ impl Statement {
         Kind::Other
     }
 
+    /// Notes a SET or a CALL, also one inside a block or a string. Either can switch the binary log off.
+    fn note_step(&mut self, first: Token<'_>, mut rest: Lexer<'_>) {
+        if first.is("set") {
+            let mut set = Statement::default();
+            set.set(rest);
+            self.binlog = self.binlog.max(set.binlog);
+        } else if first.is("call") {
+            while let Token::Word(name) | Token::Quoted(name) = rest.next_token() {
+                self.called.push(String::from_utf8_lossy(name).to_lowercase().into_bytes());
+                if rest.next_token() != Token::Symbol(b'.') {
+                    break;
+                }
+            }
+        }
+    }
+
     /// Searches the strings of PREPARE and EXECUTE IMMEDIATE like the definition of a routine.
     fn dynamic_sql(&mut self, mut rest: Lexer<'_>) {
         self.explains_change = true;
         loop {
-            match rest.next_token() {
+            let token = rest.next_token();
+            self.note_step(token, rest);
+            match token {
                 Token::End => return,
                 Token::Quoted(text) => {
                     let mut inner = Lexer::new(text, Syntax::default());
-                    if inner.accept(&["set"]) {
-                        let mut set = Statement::default();
-                        set.set(inner);
-                        self.binlog = self.binlog.max(set.binlog);
-                    }
+                    let first = inner.next_token();
+                    self.note_step(first, inner);
                     let used = state_used_by(&String::from_utf8_lossy(text));
                     self.read(used & (leftover::DIAGNOSTICS | leftover::SEQUENCE));
                     if used & leftover::HIDDEN_SETTINGS != 0 {

@@ -1,7 +1,7 @@
 //! Statements for which a server would say OK, although the cluster would not keep their effect.
 
 use crate::client::Login;
-use crate::fixture::{Fixture, USER, connect};
+use crate::fixture::{Fixture, USER, connect, wait_until};
 
 crate::on_both_families!(with_binary_log: unlogged_writes_are_refused, read_port_decides_no_xa_branch);
 
@@ -16,7 +16,10 @@ fn unlogged_writes_are_refused(fixture: &mut Fixture<'_>) {
         .admin
         .run("CREATE FUNCTION a.put_one() RETURNS INT BEGIN INSERT INTO t () VALUES (); RETURN 1; END");
     let mut client = connect(fixture.write_port, loader).unwrap();
-    client.run("CREATE PROCEDURE unlog() BEGIN DO 1; SET sql_log_bin = 0; END");
+    // No scan can see what this procedure does.
+    client.run(
+        "CREATE PROCEDURE unlog() BEGIN SET @s = CONCAT('SET sql_log', '_bin = 0'); PREPARE s FROM @s; EXECUTE s; END",
+    );
     // Each case has its allowed statements, and then the refused one.
     let mut cases = vec![
         ("DO 1", "SET @@SESSION.SQL_LOG_BIN= 0"),
@@ -37,6 +40,8 @@ fn unlogged_writes_are_refused(fixture: &mut Fixture<'_>) {
             "SET STATEMENT max_statement_time = 20, sql_log_bin = 0 FOR INSERT INTO t () VALUES ()",
         ));
         cases.push(("DO 1", "EXECUTE IMMEDIATE 'SET sql_log_bin = 0'"));
+        cases.push(("DO 1", "BEGIN NOT ATOMIC SET sql_log_bin = 0; INSERT INTO t () VALUES (); END"));
+        cases.push(("DO 1", "IF 0 THEN DO 1; ELSE SET sql_log_bin = 0; INSERT INTO t () VALUES (); END IF"));
     }
     for (allowed, refused) in cases {
         let mut client = connect(fixture.write_port, loader).unwrap();
@@ -55,6 +60,19 @@ fn unlogged_writes_are_refused(fixture: &mut Fixture<'_>) {
     client.run("SET @saved = @@SESSION.SQL_LOG_BIN");
     client.run("SET @@SESSION.SQL_LOG_BIN = @saved");
     client.run("INSERT INTO t (v) VALUES ('logged')");
+    assert_eq!(fixture.stored(), "logged");
+
+    client.run(
+        "CREATE PROCEDURE hide(writes INT) BEGIN IF writes THEN SET sql_log_bin = 0; INSERT INTO t () VALUES (); \
+         SET sql_log_bin = 1; END IF; END",
+    );
+    client.run("CREATE PROCEDURE wrap() CALL a.Hide(1)");
+    let (_router, scanning_port) = fixture.add_node();
+    let mut client = connect(scanning_port, loader).unwrap();
+    wait_until(|| client.query("CALL hide(0)").error == Some(UNLOGGED));
+    for call in ["CALL `a`.`HIDE`(1)", "CALL wrap", "PREPARE s FROM 'CALL wrap()'"] {
+        assert_eq!(client.query(call).error, Some(UNLOGGED), "{call}");
+    }
     assert_eq!(fixture.stored(), "logged");
 }
 
