@@ -159,8 +159,20 @@ impl Cluster<'_> {
         affected.sort_unstable();
         affected.dedup();
         let verb = if affected.len() == 1 { "is" } else { "are" };
-        let writes = if primary.warnings.is_empty() { "Writes work: " } else { "" };
+        let writes = if primary.warnings.is_empty() && !self.may_lack_acknowledgements(primary) {
+            "Writes work: "
+        } else {
+            ""
+        };
         (worst, format!("{} {verb} affected. {writes}{text}", affected.join(", ")))
+    }
+
+    /// Returns whether too few replicas answer their agents. The primary counts one that hangs as connected.
+    fn may_lack_acknowledgements(&self, primary: &NodeStatus) -> bool {
+        let Some((true, needed, _)) = primary.mysql.semi_sync_source else { return false };
+        let is_down = |id: &str| self.statuses().any(|status| status.id == id && !status.mysql.alive);
+        let replicas = voters(primary).filter(|member| member.id != primary.id && !is_down(&member.id));
+        voters(primary).count() > 2 && replicas.count() < needed as usize
     }
 
     /// Adds up the members' failures: a cause that follows the primary role is no crash loop on any single node.

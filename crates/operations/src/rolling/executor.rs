@@ -128,11 +128,11 @@ impl<'a, A: Agents> Executor<'a, A> {
         for node in nodes {
             request_change(self.agents, node, Request::SetGlobals { assignments: assignments.to_vec() })
                 .await?;
+            self.done.push(node.clone());
             if assignments.iter().any(|assignment| !assignment.at_start) {
                 sleep(STATUS_AGE_MAX).await;
                 self.settle(Settling::Node(node)).await?;
             }
-            self.done.push(node.clone());
         }
         Ok(())
     }
