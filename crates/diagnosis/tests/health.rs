@@ -214,6 +214,18 @@ fn failures_of_primaries_add_up_across_nodes() {
 }
 
 #[test]
+fn claims_no_writes_while_the_servers_of_all_replicas_hang() {
+    for (hanging, has_claim) in [(1, true), (2, false)] {
+        let mut statuses = cluster(3);
+        statuses[0].mysql.semi_sync_source = Some((true, 1, 2));
+        statuses[1..=hanging].iter_mut().for_each(|status| status.mysql.alive = false);
+        let nodes = statuses.iter().map(|it| Node { id: it.id.as_str(), status: Ok(it) }).collect();
+        let health = Cluster::new("n0:1", nodes).health();
+        assert_eq!(health.text.contains("Writes work"), has_claim, "{health:?}");
+    }
+}
+
+#[test]
 fn advises_starting_an_agent_only_on_a_reachable_host() {
     let statuses = cluster(3);
     for (silence, advice) in [

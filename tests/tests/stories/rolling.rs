@@ -68,15 +68,23 @@ async fn keeps_variables(options: Options) -> Result<()> {
         let refused = xenoncli(&story, leader, &["rolling", "set", setting]).await;
         ensure!(refused.as_ref().is_err_and(|error| format!("{error:#}").contains(why)), "{refused:?}");
     }
+    let configured: u64 = story
+        .cluster
+        .admin(leader)
+        .await?
+        .row("SELECT @@max_connections", xenon_tests::STATEMENT_TIMEOUT)
+        .await?;
+    ensure!(configured != 151, "the option file must replace the server's own default");
     xenoncli(&story, leader, &["rolling", "set", "max_connections=444", "time_zone=+02:00", "back_log=77"])
         .await?;
     let has_all = "DUAL WHERE @@max_connections = 444 AND @@time_zone = '+02:00' AND @@back_log = 77";
     for node in 0..2 {
         story.wait_for_count(node, has_all, 1).await?;
     }
-    xenoncli(&story, leader, &["rolling", "set", "time_zone=default"]).await?;
+    xenoncli(&story, leader, &["rolling", "set", "time_zone=default", "max_connections=default"]).await?;
+    story.wait_for_count(leader, &format!("DUAL WHERE @@max_connections = {configured}"), 1).await?;
     let kept = story.cluster.status(leader).await?.persisted_variables.unwrap_or_default();
-    ensure!(kept.keys().eq(["back_log", "max_connections"]), "{kept:?}");
+    ensure!(kept.keys().eq(["back_log"]), "{kept:?}");
     story.cluster.end()
 }
 

@@ -27,11 +27,14 @@ fn without_values(error: &SqlError, names: &[String]) -> String {
 }
 
 pub(super) async fn set(context: &Context, assignments: Vec<Assignment>) -> Reply {
-    let (names, values) = to_global_values(assignments);
+    let (names, mut values) = to_global_values(assignments);
     let kept = match Box::pin(KeptChanges::check(context, &values)).await {
         Ok(kept) => kept,
         Err(error) => return not_persisted(&error),
     };
+    if let Err(error) = Box::pin(kept.resolve_defaults(context, &mut values)).await {
+        return not_persisted(&error);
+    }
     match context.mysql_client.set_globals(&values, QUERY_TIMEOUT).await {
         Ok(()) => {
             if let Err(error) = kept.save(context).await {

@@ -5,9 +5,9 @@ use crate::io::Context;
 use anyhow::{Result, bail};
 use std::collections::BTreeMap;
 use tokio::task::spawn_blocking;
-use xenon_dialect::Dialect;
+use xenon_dialect::{Dialect, size_in_bytes};
 use xenon_mysql::{AssignedValue, GlobalAssignment};
-use xenon_mysqld::{KeptVariables, rejected_option};
+use xenon_mysqld::{Defaults, KeptVariables, rejected_option};
 
 /// The endings of variables whose value every user of the host could read in mysqld's arguments.
 const SECRETS: [&str; 3] = ["_password", "_auth", "_token"];
@@ -59,6 +59,27 @@ impl KeptChanges {
         if rejected_option(&options, dialect, plugins).await?.is_some() {
             let names: Vec<&str> = self.0.keys().map(String::as_str).collect();
             bail!("mysqld would not start with this value of {} as an option", names.join(", "));
+        }
+        Ok(())
+    }
+
+    /// Replaces `DEFAULT` by the option file's value. The server would take its built-in value until its next start.
+    pub(super) async fn resolve_defaults(
+        &self,
+        context: &Context,
+        values: &mut [GlobalAssignment],
+    ) -> Result<()> {
+        if self.0.values().all(Option::is_some) {
+            return Ok(());
+        }
+        let dialect = context.mysql_client.server_dialect(QUERY_TIMEOUT).await?;
+        let options = context.mysqld_options(None);
+        let file = spawn_blocking(move || Defaults::of(&options)).await??;
+        for assignment in values.iter_mut().filter(|it| it.persist && it.value == AssignedValue::Default) {
+            if let Some(value) = file.value(&dialect.variable(&assignment.name)) {
+                let value = size_in_bytes(value).map_or_else(|| value.to_owned(), |bytes| bytes.to_string());
+                assignment.value = AssignedValue::Number(value);
+            }
         }
         Ok(())
     }
