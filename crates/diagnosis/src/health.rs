@@ -6,6 +6,7 @@ use crate::no_primary::STALLED_MOVE;
 use crate::{Cluster, Failover, Finding, Remedy, Site, State, text};
 use serde::Serialize;
 use xenon_api::{Code, Command, Level, NodeStatus, Outage, PromotionProgress};
+use xenon_election::NodeId;
 
 /// The outage before the current primary is mentioned for this long, in seconds.
 const OUTAGE_SHOWN_S: u64 = 6 * 3_600;
@@ -170,7 +171,7 @@ impl Cluster<'_> {
     /// Returns whether too few replicas answer their agents. The primary counts one that hangs as connected.
     fn may_lack_acknowledgements(&self, primary: &NodeStatus) -> bool {
         let Some((true, needed, _)) = primary.mysql.semi_sync_source else { return false };
-        let is_down = |id: &str| self.statuses().any(|status| status.id == id && !status.mysql.alive);
+        let is_down = |id: &NodeId| self.statuses().any(|status| status.id == *id && !status.mysql.alive);
         let replicas = voters(primary).filter(|member| member.id != primary.id && !is_down(&member.id));
         voters(primary).count() > 2 && replicas.count() < needed as usize
     }
