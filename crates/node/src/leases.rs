@@ -141,6 +141,7 @@ impl Leases {
             self.state.on_vote(self.now_ms, note);
         }
         let successor = cx.core.leader().or(cx.core.record().vote.as_ref());
+        let successor = successor.filter(|id| *id != cx.core.id() && cx.core.has_member(id));
         self.state.on_note(self.now_ms, &envelope.from, note, successor);
     }
 }

@@ -83,9 +83,9 @@ impl Scenario {
         Ok(self.story.cluster.node(node)?.data().join(KEY_FILE))
     }
 
-    /// Runs `xenoncli mysql`, which must succeed, and returns its output.
+    /// Runs `xenoncli`, which must succeed, and returns its output.
     async fn run(&self, node: usize, words: &[&str]) -> Result<String> {
-        let output = self.story.xenoncli(node, &[&["mysql"], words].concat()).await?;
+        let output = self.story.xenoncli(node, words).await?;
         ensure!(output.status.success(), "{words:?}\n{}", self.story.cluster.diagnostics().await);
         Ok(String::from_utf8([output.stderr, output.stdout].concat())?)
     }
@@ -93,7 +93,7 @@ impl Scenario {
     /// Makes a backup. Returns the `--from` argument and the keys, which it removes as if the manifest were older.
     async fn back_up(&self) -> Result<(String, Vec<String>)> {
         let backup = self.story.cluster.dir().join("backup");
-        self.run(self.source, &["backup", &format!("--to={}", backup.display())]).await?;
+        self.run(self.source, &["mysql", "backup", &format!("--to={}", backup.display())]).await?;
         let mut manifest: Manifest = serde_json::from_value(read_json(&backup.join("manifest.json"))?)?;
         ensure!(!manifest.files.iter().any(|file| file.path.ends_with(".cnf") || file.path == KEY_FILE));
         let keys = std::mem::take(&mut manifest.keys);
@@ -140,7 +140,7 @@ impl Scenario {
         std::fs::create_dir(&directory)?;
         cluster.start_agent(self.target)?;
         cluster.wait_for_agents(HEALS).await?;
-        self.run(self.target, &["rebuildme"]).await
+        self.run(self.target, &["mysql", "rebuildme"]).await
     }
 }
 
@@ -166,7 +166,7 @@ async fn nightly_mysql_is_rebuilt_and_restored_only_with_the_keys() -> Result<()
     it.expect_refusal(&from, &keys).await?;
 
     // Encrypted binary logs cannot be quarantined.
-    let said = it.run(it.target, &["rebuildme"]).await?;
+    let said = it.run(it.target, &["mysql", "rebuildme"]).await?;
     ensure!(said.contains("is kept") && !said.contains("is removed"));
     it.replicate_row(2).await?;
 
@@ -217,7 +217,7 @@ async fn mariadb_is_rebuilt_and_restored_only_with_the_keys() -> Result<()> {
     }
     let it = Scenario::start(cluster, "ENCRYPTED=YES ENCRYPTION_KEY_ID=7").await?;
     it.expect_doctor_to_pass().await?;
-    it.run(it.target, &["rebuildme"]).await?;
+    it.run(it.target, &["mysql", "rebuildme"]).await?;
     let node = it.story.cluster.node(it.target)?;
     let left: Vec<_> =
         std::fs::read_dir(it.redo_disk.path().join(&node.name))?.flatten().map(|it| it.file_name()).collect();
