@@ -140,6 +140,12 @@ impl PrimaryTaskWatch {
             _ if leads => TasksSource::OwnServer(self.former_primary(core.id()).cloned()),
             _ => {
                 let Some(leader) = core.leader().filter(|leader| *leader != core.id()) else { return };
+                // To the last report, the events that a new primary has enabled look altered.
+                if self.known().is_some_and(|tasks| !tasks.events.is_empty())
+                    && self.primary() != Some(leader)
+                {
+                    self.next = now + AWAIT_FORMER_INTERVAL;
+                }
                 TasksSource::Leader(leader.clone())
             }
         };
@@ -270,9 +276,14 @@ impl PrimaryTaskWatch {
             known.tasks.readers = self.readers.on_observation(&here.log_sessions, &members);
             known.own_readers = self.readers.connected();
         }
-        let Some(known) = outcome.known.filter(|known| self.known.as_ref() != Some(known)) else {
+        let Some(known) = outcome.known else { return };
+        // A later time alone is not worth a write.
+        if let Some(last) = &mut self.known {
+            last.tasks.events_until_s = known.tasks.events_until_s;
+        }
+        if self.known.as_ref() == Some(&known) {
             return;
-        };
+        }
         // Without the note a successor whose agent was restarted enables no events, and does not mention channels.
         if let Ok(text) = serde_json::to_vec(&known) {
             out.act(Action::WriteState(StateWrite::new(StateFile::PrimaryTasks, text)));
