@@ -29,6 +29,11 @@ impl Control {
         self.finish_crash_recovery(what, until).await?;
         let link = self.link()?;
         let position = Position::of(what, link.query(what, Position::SQL, until).await?.first())?;
+        if !position.logged.contains_set(&position.from_source) {
+            // A primary without voting replicas has not enabled semi-sync, which logs them otherwise.
+            self.mariadb_log_omitted(what, until).await?;
+        }
+        let link = self.link()?;
         let last = last_of_domains(&position.set).iter().map(|last| last.number).max().unwrap_or(0);
         let number = match term_of(last) {
             later if later > term => {
