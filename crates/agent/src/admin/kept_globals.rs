@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use tokio::task::spawn_blocking;
 use xenon_dialect::{Dialect, size_in_bytes};
 use xenon_mysql::{AssignedValue, GlobalAssignment};
-use xenon_mysqld::{Defaults, KeptVariables, rejected_option};
+use xenon_mysqld::{Defaults, KeptVariables, MysqldOptions, rejected_option};
 
 /// The endings of variables whose value every user of the host could read in mysqld's arguments.
 const SECRETS: [&str; 3] = ["_password", "_auth", "_token"];
@@ -73,10 +73,15 @@ impl KeptChanges {
             return Ok(());
         }
         let dialect = context.mysql_client.server_dialect(QUERY_TIMEOUT).await?;
-        let options = context.mysqld_options(None);
+        // The arguments would otherwise include the kept values.
+        let extra_args = context.config.mysql.mysqld_args.clone();
+        let options = MysqldOptions { extra_args, ..context.mysqld_options(None) };
         let file = spawn_blocking(move || Defaults::of(&options)).await??;
         for assignment in values.iter_mut().filter(|it| it.persist && it.value == AssignedValue::Default) {
-            if let Some(value) = file.value(&dialect.variable(&assignment.name)) {
+            let variable = dialect.variable(&assignment.name);
+            let option = KeptVariables::option_name(&variable);
+            let switch = file.is_on(option).then_some("ON");
+            if let Some(value) = file.value(option).or(switch) {
                 let value = size_in_bytes(value).map_or_else(|| value.to_owned(), |bytes| bytes.to_string());
                 assignment.value = AssignedValue::Number(value);
             }

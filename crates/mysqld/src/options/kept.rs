@@ -63,9 +63,11 @@ impl KeptVariables {
     }
 
     fn options(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(name, value)| {
-            let renamed = OPTION_NAMES.iter().find(|(variable, _)| variable == name);
-            (renamed.map_or(name.as_str(), |(_, option)| option), value.as_str())
-        })
+        self.0.iter().map(|(name, value)| (Self::option_name(name), value.as_str()))
+    }
+
+    /// Returns the name of the option that sets a variable.
+    pub fn option_name(variable: &str) -> &str {
+        OPTION_NAMES.iter().find(|(name, _)| *name == variable).map_or(variable, |(_, option)| option)
     }
 }

@@ -86,7 +86,7 @@ impl Defaults {
 
     /// Returns whether the last mention of a switch turns it on. The server also accepts the prefixes `enable`, `disable`
     /// and `skip`, which only the value 0 inverts.
-    pub(crate) fn is_on(&self, name: &str) -> bool {
+    pub fn is_on(&self, name: &str) -> bool {
         let setting =
             self.options.iter().rev().find_map(|(option, value)| match option.strip_suffix(name)? {
                 "" => Some(value.is_empty() || xenon_plan::is_switched(&value.to_string_lossy(), "ON")),
