@@ -9,7 +9,6 @@ use crate::sql::leftover::{
     FOUND_ROWS, HIDDEN_LOCKS, HIDDEN_VARIABLES, INSERT_ID, ROW_COUNT, SEQUENCE, TRIGGER_CHANGES, VIEW_CHANGES,
 };
 use crate::sql::{Binlog, Statement, Syntax, changes_session, state_used_by};
-use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -53,8 +52,7 @@ pub(crate) struct StoredObjects {
     has_writing_view: AtomicBool,
     /// The last scan has found a MariaDB server whose user tables are all in InnoDB.
     has_only_innodb: AtomicBool,
-    /// The names of the procedures that switch the binary log off, themselves or through another one.
-    unlogged_procedures: watch::Sender<BTreeSet<Vec<u8>>>,
+    unlogged_procedures: watch::Sender<Vec<(String, String)>>,
 }
 
 impl StoredObjects {
@@ -75,8 +73,13 @@ impl StoredObjects {
         self.has_only_innodb.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn switch_binlog_off_in(&self, statement: &Statement) -> bool {
-        statement.called.iter().any(|name| self.unlogged_procedures.borrow().contains(name))
+    /// Returns whether the statement calls a procedure that switches the binary log off. `schema` is the session's.
+    pub(crate) fn switch_binlog_off_in(&self, statement: &Statement, schema: Option<&[u8]>) -> bool {
+        if statement.called.is_empty() {
+            return false;
+        }
+        let schema = schema.map(|schema| String::from_utf8_lossy(schema).to_lowercase());
+        calls_any(statement, schema.as_deref(), &self.unlogged_procedures.borrow())
     }
 
     /// Waits a bounded time for a running scan.
@@ -208,25 +211,34 @@ fn combined_use(objects: &[Object], known: u16) -> u16 {
         .fold(used, |used, routine| used | use_of(routine) & !(HIDDEN_LOCKS | HIDDEN_VARIABLES))
 }
 
-fn unlogged_procedures(objects: &[Object]) -> BTreeSet<Vec<u8>> {
-    let parse = |routine: &Object| {
-        (
-            routine.name.clone().into_bytes(),
-            Statement::parse(routine.definition.as_bytes(), Syntax::default()),
-        )
-    };
-    let mut others: Vec<_> = listed_in(objects, "routines").map(parse).collect();
-    let mut names = BTreeSet::new();
+/// Returns the schema and name of each routine that switches the binary log off, itself or through another one.
+fn unlogged_procedures(objects: &[Object]) -> Vec<(String, String)> {
+    let parse = |routine: &Object| Statement::parse(routine.definition.as_bytes(), Syntax::default());
+    let mut others: Vec<_> =
+        listed_in(objects, "routines").map(|routine| (routine, parse(routine))).collect();
+    let mut unlogged = Vec::new();
     loop {
-        let is_unlogged = |body: &Statement| {
-            body.binlog != Binlog::Kept || body.called.iter().any(|name| names.contains(name))
+        let is_unlogged = |(routine, body): &mut (&Object, Statement)| {
+            body.binlog != Binlog::Kept || calls_any(body, Some(&routine.schema), &unlogged)
         };
-        let found: Vec<_> = others.extract_if(.., |(_, body)| is_unlogged(body)).collect();
+        let found: Vec<_> = others.extract_if(.., is_unlogged).collect();
         if found.is_empty() {
-            return names;
+            return unlogged;
         }
-        names.extend(found.into_iter().map(|(name, _)| name));
+        unlogged.extend(found.into_iter().map(|(routine, _)| (routine.schema.clone(), routine.name.clone())));
     }
+}
+
+/// Without a current schema, a name matches in every schema. A MariaDB package is one routine.
+fn calls_any(statement: &Statement, current: Option<&str>, routines: &[(String, String)]) -> bool {
+    routines.iter().any(|(schema, name)| {
+        let is_current = current.is_none_or(|current| current == schema);
+        statement.called.iter().any(|parts| match parts.as_slice() {
+            [first, second, ..] if first == schema && second == name => true,
+            [first, ..] => is_current && first == name,
+            [] => false,
+        })
+    })
 }
 
 fn has_writing_view(objects: &[Object]) -> bool {

@@ -15,7 +15,10 @@ impl Session {
     }
 
     fn bypasses_binary_log(&self, statement: &Statement) -> bool {
-        if self.context.shared.stored_objects.switch_binlog_off_in(statement) {
+        // The text itself may select another schema first.
+        let schema =
+            if statement.effects.contains(&Effect::Settings) { None } else { self.state.current_schema() };
+        if self.context.shared.stored_objects.switch_binlog_off_in(statement, schema) {
             return true;
         }
         match statement.binlog {

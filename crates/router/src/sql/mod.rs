@@ -136,8 +136,8 @@ pub(crate) struct Statement {
     pub(crate) reads: u16,
     pub(crate) renews: u16,
     pub(crate) calls_procedure: bool,
-    /// The parts of the names after `CALL`, in lower case.
-    pub(crate) called: Vec<Vec<u8>>,
+    /// The names after `CALL`, each split at its dots and in lower case.
+    pub(crate) called: Vec<Vec<String>>,
     /// The text runs statements that the port cannot see, and that need not be in any stored object.
     pub(crate) is_dynamic: bool,
     pub(crate) may_call_function: bool,
@@ -379,16 +379,19 @@ impl Statement {
     /// Notes a SET or a CALL, also one inside a block or a string. Either can switch the binary log off.
     fn note_step(&mut self, first: Token<'_>, mut rest: Lexer<'_>) {
         if first.is("set") {
+            rest.accept(&["statement"]);
             let mut set = Statement::default();
             set.set(rest);
             self.binlog = self.binlog.max(set.binlog);
         } else if first.is("call") {
-            while let Token::Word(name) | Token::Quoted(name) = rest.next_token() {
-                self.called.push(String::from_utf8_lossy(name).to_lowercase().into_bytes());
+            let mut parts = Vec::new();
+            while let Token::Word(part) | Token::Quoted(part) = rest.next_token() {
+                parts.push(String::from_utf8_lossy(part).to_lowercase());
                 if rest.next_token() != Token::Symbol(b'.') {
                     break;
                 }
             }
+            self.called.push(parts);
         }
     }
 

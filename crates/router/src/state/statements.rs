@@ -182,7 +182,12 @@ impl State {
     }
 
     fn qualified(&self, table: &TableName) -> Option<TableName> {
-        let current = || self.settings.schema.clone().filter(|_| !self.are_settings_stale);
+        let current = || self.current_schema().map(Vec::from);
         Some(TableName { schema: Some(table.schema.clone().or_else(current)?), name: table.name.clone() })
+    }
+
+    /// Returns the session's schema, unless it may have changed since it was read.
+    pub(crate) fn current_schema(&self) -> Option<&[u8]> {
+        if self.are_settings_stale { None } else { self.settings.schema.as_deref() }
     }
 }

@@ -40,6 +40,10 @@ fn unlogged_writes_are_refused(fixture: &mut Fixture<'_>) {
             "SET STATEMENT max_statement_time = 20, sql_log_bin = 0 FOR INSERT INTO t () VALUES ()",
         ));
         cases.push(("DO 1", "EXECUTE IMMEDIATE 'SET sql_log_bin = 0'"));
+        cases.push((
+            "DO 1",
+            "BEGIN NOT ATOMIC SET STATEMENT sql_log_bin = 0 FOR INSERT INTO t () VALUES (); END",
+        ));
         cases.push(("DO 1", "BEGIN NOT ATOMIC SET sql_log_bin = 0; INSERT INTO t () VALUES (); END"));
         cases.push(("DO 1", "IF 0 THEN DO 1; ELSE SET sql_log_bin = 0; INSERT INTO t () VALUES (); END IF"));
     }
@@ -67,11 +71,15 @@ fn unlogged_writes_are_refused(fixture: &mut Fixture<'_>) {
          SET sql_log_bin = 1; END IF; END",
     );
     client.run("CREATE PROCEDURE wrap() CALL a.Hide(1)");
+    client.run("CREATE PROCEDURE b.hide() DO 1");
     let (_router, scanning_port) = fixture.add_node();
     let mut client = connect(scanning_port, loader).unwrap();
     wait_until(|| client.query("CALL hide(0)").error == Some(UNLOGGED));
     for call in ["CALL `a`.`HIDE`(1)", "CALL wrap", "PREPARE s FROM 'CALL wrap()'"] {
         assert_eq!(client.query(call).error, Some(UNLOGGED), "{call}");
+    }
+    for allowed in ["CALL b.hide()", "USE b", "CALL hide()"] {
+        client.run(allowed);
     }
     assert_eq!(fixture.stored(), "logged");
 }
