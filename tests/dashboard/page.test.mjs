@@ -36,7 +36,11 @@ const story = (name, run) => stories.push([name, run]);
 /** A page that shows a scene, until the test ends; whatever went wrong on it fails the test. */
 async function shown(t, scene, { login, ...options } = {}) {
   const server = await standIn(scene);
-  const page = await openPage(browser, server.url, options);
+  const page = await openPage(browser, server.url, options).catch((error) => {
+    // A listening server would keep the script from ending.
+    server.close();
+    throw error;
+  });
   t.after(async () => {
     const { mistakes } = page;
     await page.context().close();
