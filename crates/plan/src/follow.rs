@@ -316,9 +316,11 @@ pub fn lacks_purged(receiver_error: &str) -> bool {
     receiver_error.contains("1236") && receiver_error.contains("purged")
 }
 
-/// MariaDB: returns whether the source's history diverged before this replica's last transaction.
+/// MariaDB: returns whether the source's history diverged before this replica's last transaction, or has passed
+/// that GTID without logging it.
 pub(crate) fn has_diverged(receiver_error: &str) -> bool {
-    receiver_error.contains("1236") && receiver_error.contains("the slave has diverged")
+    let causes = ["the slave has diverged", "is missing the GTID"];
+    receiver_error.contains("1236") && causes.iter().any(|cause| receiver_error.contains(cause))
 }
 
 /// MariaDB: returns whether the source rejects this replica because it has yet to apply the replica's last transaction.

@@ -228,6 +228,13 @@ fn detects_reasons_for_rebuild() {
         need(DataDirState::InPlace, Some(server), &none),
         Some(RebuildReason::CannotFollow { .. })
     ));
+    server.replication.as_mut().expect("a replica").receiver_error =
+        "Got fatal error 1236: 'The binlog on the master is missing the GTID 0-2-7 requested by the slave'"
+            .to_owned();
+    assert!(matches!(
+        need(DataDirState::InPlace, Some(server), &none),
+        Some(RebuildReason::CannotFollow { .. })
+    ));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use xenon_gtid::mariadb::{last_of_domains, term_of, uuid_of, with_terms};
 use xenon_gtid::{GtidSet, Uuid};
 
+use super::omitted::Omitted;
 use super::relay_logs::RelayLogs;
 use crate::control::XaRecovery;
 
@@ -18,6 +19,7 @@ pub(crate) struct MariaDbCache {
     acknowledged: AtomicU64,
     /// The last observed retrieved set.
     retrieved: Mutex<GtidSet>,
+    pub(super) omitted: Omitted,
     pub(super) relay_logs: RelayLogs,
     pub(crate) xa: XaRecovery,
 }

@@ -283,11 +283,10 @@ impl Control {
         if !state.unapplied().is_empty() {
             return Err(SqlError::unsupported(&what, LEFT));
         }
-        self.mariadb_log_omitted(&what, until).await?;
-        let link = self.link()?;
         let position = Position::of(&what, link.query(&what, Position::SQL, until).await?.first())?;
         // A former primary's gtid_slave_pos is empty or stale. A replica's is current, so its readers may keep waiting.
-        let start = position.until(replication.is_some());
+        let start =
+            position.until(replication.is_some()).subtract(&link.mariadb_cache.omitted.step_back(&position));
         if last_of_domains(&start) != last_of_domains(&position.from_source) {
             run_interrupting_waits(link, &what, mariadb_set_position_sql(&start), until).await?;
         }
@@ -319,7 +318,8 @@ impl Control {
         let what = "waiting for the applier";
         let until = until(timeout + Duration::from_secs(1));
         let link = self.link()?;
-        let here = Position::of(what, link.query(what, Position::SQL, until).await?.first())?.set;
+        let here = Position::of(what, link.query(what, Position::SQL, until).await?.first())?;
+        let here = here.set.union(&link.mariadb_cache.omitted.left_behind(&here.logged));
         if link.mariadb_cache.with_terms(here).contains_set(set) {
             return Ok(Applied::Applied);
         }

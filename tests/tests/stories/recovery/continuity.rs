@@ -4,7 +4,7 @@ use super::mariadb_options;
 use super::shop::Shop;
 use anyhow::{Context, Result, ensure};
 use xenon_api::{ArchiveCause, ArchiveStatus, JobKind, NodeStatus};
-use xenon_testkit::{Flavor, LocalCluster, Minio};
+use xenon_testkit::{Fault, FaultTarget, Flavor, LocalCluster, Minio};
 use xenon_tests::archive::{self, Catalog, Store};
 use xenon_tests::{HEALS, REBUILT, STATEMENT_TIMEOUT, Story, options_of, wait_for_success};
 
@@ -109,11 +109,31 @@ async fn gtids_that_only_the_primary_logs_keep_the_history() -> Result<()> {
     shop.cluster.start_agent(target)?;
     shop.add_orders().await?;
     expect_equal_binlog_states(&shop.cluster).await?;
+    fails_over_while_a_replica_is_at_such_a_gtid(&mut shop).await?;
     for node in 0..3 {
         let job = shop.cluster.status(node).await?.job;
         ensure!(job.as_ref().is_none_or(|job| job.kind != JobKind::Rebuild), "node{}: {job:?}", node + 1);
     }
     Ok(())
+}
+
+/// The next primary's log has the transactions before and after the replica's position, and needs its acknowledgement.
+async fn fails_over_while_a_replica_is_at_such_a_gtid(shop: &mut Shop) -> Result<()> {
+    let primary = shop.cluster.wait_until_settled(HEALS).await?;
+    let behind = (primary + 1) % 3;
+    shop.run_on(primary, UNLOGGED_BY_REPLICAS[0]).await?;
+    let position: String =
+        shop.cluster.admin(primary).await?.row("SELECT @@gtid_binlog_pos", STATEMENT_TIMEOUT).await?;
+    shop.wait_for_count(behind, &format!("DUAL WHERE @@gtid_slave_pos = '{position}'"), 1).await?;
+    let agent = shop.cluster.strike(Fault::Kill(behind, FaultTarget::Agent)).await?;
+    shop.run_on(behind, "STOP SLAVE IO_THREAD").await?;
+    shop.add_orders().await?;
+    shop.cluster.kill_node(primary)?;
+    shop.cluster.heal(agent).await?;
+    shop.add_orders().await?;
+    shop.expect_orders_on(behind).await?;
+    shop.cluster.start_agent(primary)?;
+    expect_equal_binlog_states(&shop.cluster).await
 }
 
 /// A member whose state lacks a GTID of another member would get no vote from it.
