@@ -316,11 +316,14 @@ pub fn lacks_purged(receiver_error: &str) -> bool {
     receiver_error.contains("1236") && receiver_error.contains("purged")
 }
 
-/// MariaDB: returns whether the source's history diverged before this replica's last transaction, or has passed
-/// that GTID without logging it.
+/// MariaDB: returns whether the source's history diverged before this replica's last transaction.
 pub(crate) fn has_diverged(receiver_error: &str) -> bool {
-    let causes = ["the slave has diverged", "is missing the GTID"];
-    receiver_error.contains("1236") && causes.iter().any(|cause| receiver_error.contains(cause))
+    receiver_error.contains("1236") && receiver_error.contains("the slave has diverged")
+}
+
+/// MariaDB: returns whether the source's log has the GTIDs around this replica's position, but not that one.
+pub fn lacks_position(receiver_error: &str) -> bool {
+    receiver_error.contains("1236") && receiver_error.contains("is missing the GTID")
 }
 
 /// MariaDB: returns whether the source rejects this replica because it has yet to apply the replica's last transaction.

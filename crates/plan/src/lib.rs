@@ -86,7 +86,7 @@ pub use depose::looks_like_primary;
 pub use duplicate_uuid::DuplicateUuid;
 pub use faults::{DataDirState, Faults, LockedOut};
 pub use fitness::{UnsafeSetting, cannot_apply, dangers, lacks_rows, logs_statements, never_follows, unfit};
-pub use follow::{is_ahead_of_source, lacks_purged, relay_logs_block_following};
+pub use follow::{is_ahead_of_source, lacks_position, lacks_purged, relay_logs_block_following};
 pub use freeze::{NotFreezable, freezable};
 pub use host_error::HostError;
 pub use idle_readers::IdleReaders;

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use xenon_gtid::mariadb::{last_of_domains, term_of, uuid_of, with_terms};
 use xenon_gtid::{GtidSet, Uuid};
 
-use super::omitted::Omitted;
+use super::omitted::NoOps;
 use super::relay_logs::RelayLogs;
 use crate::control::XaRecovery;
 
@@ -19,7 +19,7 @@ pub(crate) struct MariaDbCache {
     acknowledged: AtomicU64,
     /// The last observed retrieved set.
     retrieved: Mutex<GtidSet>,
-    pub(super) omitted: Omitted,
+    no_ops: Mutex<Option<NoOps>>,
     pub(super) relay_logs: RelayLogs,
     pub(crate) xa: XaRecovery,
 }
@@ -51,6 +51,14 @@ impl MariaDbCache {
             .all(|old| last.iter().any(|new| new.domain == old.domain && new.number >= old.number));
         *before = if goes_on { before.union(&now) } else { now };
         before.clone()
+    }
+
+    pub(super) fn set_no_ops(&self, no_ops: NoOps) {
+        *self.no_ops.lock().unwrap_or_else(PoisonError::into_inner) = Some(no_ops);
+    }
+
+    pub(super) fn no_ops(&self) -> Option<NoOps> {
+        self.no_ops.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(super) fn last_retrieved(&self) -> GtidSet {

@@ -63,13 +63,7 @@ pub(crate) async fn observe(link: &mut Link, short: bool, until: Instant) -> Res
     let from_source = position(&column(1))?;
     let data_dir = column(7);
     let logged = position(&column(0))?;
-    if !is_on(&column(9)) {
-        link.mariadb_cache.omitted.on_unlogged_applier(&from_source);
-    }
-    let applied = logged
-        .union(&from_source)
-        .union(&link.mariadb_cache.omitted.left_behind(&logged))
-        .union(&saved_binlog_state(&data_dir, &logged).await);
+    let applied = logged.union(&from_source).union(&saved_binlog_state(&data_dir, &logged).await);
     let server_id = parse("server_id", &column(4))?;
     let read_only = is_on(&column(5));
     let mut variables = pairs(&variables);

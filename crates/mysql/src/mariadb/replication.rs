@@ -251,6 +251,7 @@ impl Control {
             return Err(SqlError::unsupported(what, LEFT));
         }
         let link = self.link()?;
+        super::omitted::step_back(link, what, &state, until).await?;
         match link.run(what, "START SLAVE IO_THREAD", until).await {
             // The saved position names a file that is not in the index, as after a change of `relay_log` (seen on 10.11).
             Err(error) if error.is_code(CHANNEL_NOT_INITIALIZED) && !applier_runs => {
@@ -283,10 +284,11 @@ impl Control {
         if !state.unapplied().is_empty() {
             return Err(SqlError::unsupported(&what, LEFT));
         }
+        self.mariadb_log_omitted(&what, until).await?;
+        let link = self.link()?;
         let position = Position::of(&what, link.query(&what, Position::SQL, until).await?.first())?;
         // A former primary's gtid_slave_pos is empty or stale. A replica's is current, so its readers may keep waiting.
-        let start =
-            position.until(replication.is_some()).subtract(&link.mariadb_cache.omitted.step_back(&position));
+        let start = position.until(replication.is_some());
         if last_of_domains(&start) != last_of_domains(&position.from_source) {
             run_interrupting_waits(link, &what, mariadb_set_position_sql(&start), until).await?;
         }
@@ -318,8 +320,7 @@ impl Control {
         let what = "waiting for the applier";
         let until = until(timeout + Duration::from_secs(1));
         let link = self.link()?;
-        let here = Position::of(what, link.query(what, Position::SQL, until).await?.first())?;
-        let here = here.set.union(&link.mariadb_cache.omitted.left_behind(&here.logged));
+        let here = Position::of(what, link.query(what, Position::SQL, until).await?.first())?.set;
         if link.mariadb_cache.with_terms(here).contains_set(set) {
             return Ok(Applied::Applied);
         }

@@ -29,8 +29,7 @@ impl Control {
         self.finish_crash_recovery(what, until).await?;
         let link = self.link()?;
         let position = Position::of(what, link.query(what, Position::SQL, until).await?.first())?;
-        let applied = position.from_source.union(&link.mariadb_cache.omitted.left_behind(&position.logged));
-        if !position.logged.contains_set(&applied) {
+        if !position.logged.contains_set(&position.from_source) {
             // A primary without voting replicas has not enabled semi-sync, which logs them otherwise.
             self.mariadb_log_omitted(what, until).await?;
         }

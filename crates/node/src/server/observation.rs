@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use xenon_election::LeaderInfo;
 use xenon_plan::observation::{ReceiverState, ServerState};
-use xenon_plan::{DesiredRole, SqlError, Step, is_ahead_of_source, is_promoted, plan};
+use xenon_plan::{DesiredRole, SqlError, Step, is_ahead_of_source, is_promoted, lacks_position, plan};
 
 /// The polling interval while the receiver is connecting.
 const FAST_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -119,6 +119,10 @@ impl Server {
             self.local.observe_at = Some(cx.now + OVERDUE_POLL_INTERVAL);
         }
         self.await_lagging_leader(cx, &state);
+        if is_position_refused(&state) && !self.local.server().is_some_and(is_position_refused) {
+            // MariaDB: the next start of the receiver asks from an earlier position (12.51), and commits may wait for it.
+            self.local.threads_retry_at = None;
+        }
         let observed_leader = cx.core.followed().filter(|(_, leader)| leader.observation > 0);
         let leader_history = observed_leader.map(|(_, leader)| (cx.core.record().term, &leader.received));
         self.local.leader_history.on_observation(&state, leader_history);
@@ -218,4 +222,8 @@ pub(super) fn is_semi_sync_source(state: &ServerState) -> bool {
 /// Returns whether any commit is waiting for a replica's acknowledgement.
 pub(super) fn has_waiting_commits(state: &ServerState) -> bool {
     state.semi_sync_source.is_some_and(|source| source.waiting_sessions > 0)
+}
+
+fn is_position_refused(state: &ServerState) -> bool {
+    state.replication.as_ref().is_some_and(|replication| lacks_position(&replication.receiver_error))
 }

@@ -1,7 +1,7 @@
 //! W5: decides when a node needs an automatic rebuild, and when the cluster can allow one.
 
 use crate::faults::DataDirState;
-use crate::follow::{has_diverged, lacks_purged};
+use crate::follow::{has_diverged, lacks_position, lacks_purged};
 use crate::observation::ServerState;
 use crate::retry::pause_after;
 use crate::step::brief;
@@ -114,7 +114,7 @@ impl RebuildReason {
         }
         let error = &replication.receiver_error;
         // Error 1236 has many causes; these do not go away.
-        let stays = lacks_purged(error) || has_diverged(error);
+        let stays = lacks_purged(error) || has_diverged(error) || lacks_position(error);
         stays.then(|| RebuildReason::CannotFollow { error: error.clone() })
     }
 
