@@ -3,11 +3,13 @@
 //! Examples are a logged `ROLLBACK`, and a tagged commit without rows. Only `gtid_slave_pos` has such a GTID, until the next
 //! transaction replaces it. If it ended a primary's history, the members' sets would differ for good.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 use xenon_gtid::GtidSet;
-use xenon_gtid::mariadb::{Position, insert, last_of_domains, last_term};
-use xenon_plan::observation::ServerState;
-use xenon_plan::{SqlError, lacks_position};
+use xenon_gtid::mariadb::{Position, insert, last_of_domains, last_term, uuid_of};
+use xenon_plan::SqlError;
+use xenon_plan::observation::{ServerState, SourceAddress};
 
 use super::NO_OP_PREFIX;
 use super::copy_position::mariadb_set_position_sql;
@@ -16,34 +18,73 @@ use super::observe::Applied;
 use super::reset_binlog::disconnect_log_readers;
 use crate::control::Control;
 use crate::link::{Link, Purpose, text};
+use crate::peer_login::log_in;
+use crate::{PeerTls, Secret};
 
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
 const IS_WAITING: &str = "SELECT @@global.rpl_semi_sync_master_enabled";
 
-/// The binary log's state around its last no-ops.
+/// The server that a replica is pointed at.
+#[derive(Clone)]
+pub(super) struct Source {
+    pub(super) address: SourceAddress,
+    pub(super) user: String,
+    pub(super) password: Secret,
+    pub(super) tls: PeerTls,
+}
+
+impl Source {
+    async fn read(&self, what: &str, until: Instant) -> Result<Applied, SqlError> {
+        let SourceAddress { host, port } = &self.address;
+        let mut link = Box::pin(log_in(host, *port, &self.user, &self.password, &self.tls, until)).await?;
+        let sets = link.query(what, Applied::SQL, until).await?;
+        link.quit(until).await;
+        Applied::of(what, sets.first())
+    }
+}
+
+/// A replica's binary log state around its last no-ops.
 #[derive(Clone)]
 pub(super) struct NoOps {
     before: GtidSet,
     after: GtidSet,
+    source: Source,
 }
 
 impl Control {
-    /// Logs the omitted GTIDs of a server that has applied everything, before it follows another source or leads.
-    pub(crate) async fn mariadb_log_omitted(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
+    /// Logs the omitted GTIDs of a server that has applied everything. Returns the log's state before and afterwards.
+    pub(crate) async fn mariadb_log_omitted(
+        &mut self,
+        what: &str,
+        until: Instant,
+    ) -> Result<(GtidSet, GtidSet), SqlError> {
         let sets = self.link()?.query(what, format!("{}; {IS_WAITING}", Applied::SQL), until).await?;
         let applied = Applied::of(what, sets.first())?;
         let commits_wait = sets.get(1).and_then(|rows| text(rows.first()?, 0)).as_deref() != Some("0");
         // Before its first marker, a server may have applied real changes without `log_slave_updates`.
         let has_marker = last_term(&applied.logged).is_some_and(|term| term > 0);
-        if commits_wait || !has_marker {
-            return Ok(());
+        let gtids = if commits_wait || !has_marker { Vec::new() } else { omitted(&applied) };
+        self.log_no_ops(what, &gtids, until).await?;
+        let mut after = applied.logged.clone();
+        gtids.into_iter().for_each(|gtid| insert(&mut after, gtid));
+        Ok((applied.logged, after))
+    }
+
+    /// Logs the omitted GTIDs before a change of source, and remembers them for [`step_back`].
+    pub(super) async fn log_omitted_for(
+        &mut self,
+        source: Source,
+        what: &str,
+        until: Instant,
+    ) -> Result<(), SqlError> {
+        let (mut before, after) = self.mariadb_log_omitted(what, until).await?;
+        let cache = &self.link()?.mariadb_cache;
+        // The log may still end with the no-ops of the last change.
+        if let Some(earlier) = cache.no_ops().filter(|earlier| earlier.after == after) {
+            before = earlier.before;
         }
-        let gtids = omitted(&applied);
-        if !gtids.is_empty() {
-            let mut after = applied.logged.clone();
-            gtids.iter().for_each(|gtid| insert(&mut after, *gtid));
-            self.link()?.mariadb_cache.set_no_ops(NoOps { before: applied.logged, after });
-        }
-        self.log_no_ops(what, &gtids, until).await
+        cache.set_no_ops((before != after).then_some(NoOps { before, after, source }));
+        Ok(())
     }
 
     /// Logs the GTIDs that end a repair (C6), if the applier has skipped all their rows.
@@ -69,23 +110,41 @@ impl Control {
     }
 }
 
-/// Stops replication and moves the position before the last no-ops, if the source has refused it for that GTID.
+/// Stops replication and moves the position before the last no-ops, if the source has passed their GTIDs as a replica.
 ///
-/// The no-ops stay in the log, so strict mode refuses every transaction that would be applied a second time.
+/// The source would refuse the position, and its refusal can hang in the dump thread of its only semi-sync replica (seen on
+/// 10.11). The no-ops stay in the log, so strict mode refuses every transaction that would be applied a second time.
 pub(super) async fn step_back(
     link: &mut Link,
     what: &str,
     state: &ServerState,
     until: Instant,
 ) -> Result<(), SqlError> {
-    let is_refused = state.replication.as_ref().is_some_and(|it| lacks_position(&it.receiver_error));
     let Some(no_ops) = link.mariadb_cache.no_ops() else { return Ok(()) };
-    if !is_refused || no_ops.after != state.logged || !state.unapplied().is_empty() {
+    if no_ops.after != state.logged || !state.unapplied().is_empty() {
+        return Ok(());
+    }
+    // The receiver reports a source that does not answer.
+    let Ok(source) = no_ops.source.read(what, until.min(Instant::now() + SOURCE_TIMEOUT)).await else {
+        return Ok(());
+    };
+    let is_passed = |gtid: &Position| {
+        let last = source.logged.last_number(&uuid_of(gtid.domain, gtid.server_id));
+        gtid.server_id != source.server_id && last > Some(gtid.number)
+    };
+    if !last_of_domains(&no_ops.after.subtract(&no_ops.before)).iter().any(is_passed) {
         return Ok(());
     }
     link.run(what, "STOP SLAVE FOR CHANNEL ''", until).await?;
     let others = no_ops.before.without_uuid(&state.server_uuid);
     run_interrupting_waits(link, what, mariadb_set_position_sql(&others), until).await
+}
+
+/// Returns whether the position is still before the last no-ops. An applier that has failed then got one of their GTIDs.
+pub(super) async fn has_stepped_back(link: &mut Link, what: &str, until: Instant) -> Result<bool, SqlError> {
+    let Some(no_ops) = link.mariadb_cache.no_ops() else { return Ok(false) };
+    let applied = Applied::of(what, link.query(what, Applied::SQL, until).await?.first())?;
+    Ok(applied.logged == no_ops.after && no_ops.before.contains_set(&applied.from_source))
 }
 
 /// Returns the applied GTIDs that lie behind the end of their domains in the binary log.

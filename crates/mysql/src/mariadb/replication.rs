@@ -16,6 +16,7 @@ use xenon_plan::observation::{ReceiverState, SourceAddress};
 use super::copy_position::mariadb_set_position_sql;
 use super::gtid_waits::run_interrupting_waits;
 use super::observe::Applied as Position;
+use super::omitted::{Source, has_stepped_back, step_back};
 use super::relay_logs::{Backlog, GAP_ERROR, ScanFor, backlog};
 use crate::control::{Applied, Control};
 use crate::link::{Link, named, text, until};
@@ -184,6 +185,11 @@ impl Control {
         let shows =
             |column, value| row.as_ref().and_then(|row| named(row, &[column])).is_some_and(|it| it == value);
         let has_failed = !shows("Last_SQL_Errno", "0");
+        if has_failed && threads == Some((true, false)) && has_stepped_back(link, what, until).await? {
+            // The source had the GTID after all. The replay begins behind it.
+            link.run(what, "STOP SLAVE IO_THREAD FOR CHANNEL ''", until).await?;
+            threads = Some((false, false));
+        }
         if has_failed
             && threads == Some((true, false))
             && super::resume::would_skip(link, what, until).await?
@@ -251,7 +257,7 @@ impl Control {
             return Err(SqlError::unsupported(what, LEFT));
         }
         let link = self.link()?;
-        super::omitted::step_back(link, what, &state, until).await?;
+        step_back(link, what, &state, until).await?;
         match link.run(what, "START SLAVE IO_THREAD", until).await {
             // The saved position names a file that is not in the index, as after a change of `relay_log` (seen on 10.11).
             Err(error) if error.is_code(CHANNEL_NOT_INITIALIZED) && !applier_runs => {
@@ -284,7 +290,13 @@ impl Control {
         if !state.unapplied().is_empty() {
             return Err(SqlError::unsupported(&what, LEFT));
         }
-        self.mariadb_log_omitted(&what, until).await?;
+        let next = Source {
+            address: source.clone(),
+            user: user.to_owned(),
+            password: password.clone(),
+            tls: tls.clone(),
+        };
+        self.log_omitted_for(next, &what, until).await?;
         let link = self.link()?;
         let position = Position::of(&what, link.query(&what, Position::SQL, until).await?.first())?;
         // A former primary's gtid_slave_pos is empty or stale. A replica's is current, so its readers may keep waiting.
