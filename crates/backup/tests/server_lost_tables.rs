@@ -8,22 +8,22 @@ use xenon_backup::{Donor, Layout, OldData, Swap, lost_tables};
 use xenon_gtid::GtidSet;
 use xenon_mysql::PeerTls;
 
-/// Keeps these files of a server, as a rebuild would keep its whole data directory.
-async fn old_data_of(server: &Server, files: &[&str]) -> OldData {
+/// Keeps these files of `origin` beside the data of `server`, as a rebuild would keep the whole old directory.
+async fn old_data_of(server: &Server, origin: &Server, files: &[&str]) -> OldData {
     let copy = server.dir.path().join("copy");
     fs::create_dir(&copy).unwrap();
     let swap = Swap::plan(Layout::of(&server.options).unwrap(), &copy, "1").unwrap();
     for file in files {
         let kept = swap.old().join(file);
         fs::create_dir_all(kept.parent().unwrap()).unwrap();
-        fs::copy(server.data_dir().join(file), kept).unwrap();
+        fs::copy(origin.data_dir().join(file), kept).unwrap();
     }
     OldData {
         mysqld: server.options.clone(),
         swap,
         meta_dir: server.dir.path().to_owned(),
         errant: GtidSet::new(),
-        known: server.mysql_client.facts(LONG).await.unwrap().executed,
+        known: origin.mysql_client.facts(LONG).await.unwrap().executed,
         markers: GtidSet::new(),
         node: "n1".to_owned(),
         reason: "rebuild".to_owned(),
@@ -32,22 +32,47 @@ async fn old_data_of(server: &Server, files: &[&str]) -> OldData {
     }
 }
 
+async fn last_log(server: &Server) -> String {
+    let logs: Vec<mysql_async::Row> = server.client().await.query("SHOW BINARY LOGS").await.unwrap();
+    logs.last().unwrap().get(0).unwrap()
+}
+
+fn as_member(server: &Server) -> Donor {
+    Donor {
+        host: server.host.clone(),
+        port: server.port,
+        user: ADMIN.to_owned(),
+        password: PASSWORD.into(),
+        tls: PeerTls::Unverified,
+    }
+}
+
+#[tokio::test]
+async fn a_table_that_the_copy_has_yet_to_replicate_is_not_lost() {
+    let copy = Server::start(95).await;
+    let primary = Server::start(96).await;
+    primary.mysql_client.control(LONG).await.unwrap().open_for_writes(LONG).await.unwrap();
+    primary
+        .sql(
+            "CREATE DATABASE d; CREATE TABLE d.a (id INT); CREATE TABLE d.first (id INT); RENAME TABLE d.first TO d.b; \
+             SET sql_log_bin = 0; CREATE TABLE d.unlogged (id INT)",
+        )
+        .await;
+    let log = last_log(&primary).await;
+    let old = old_data_of(&copy, &primary, &["d/a.ibd", "d/b.ibd", "d/unlogged.ibd", &log]).await;
+    let lost =
+        Box::pin(lost_tables(&old, None, &copy.mysql_client, async { vec![as_member(&primary)] })).await;
+    assert_eq!(lost.unwrap(), [("d".to_owned(), "unlogged".to_owned())]);
+}
+
 #[tokio::test]
 async fn a_table_that_is_renamed_during_the_search_is_not_lost() {
     let server = Server::start(97).await;
     server.mysql_client.control(LONG).await.unwrap().open_for_writes(LONG).await.unwrap();
     server.sql("CREATE DATABASE d; CREATE TABLE d.a (id INT)").await;
     let mut application = server.client().await;
-    let logs: Vec<mysql_async::Row> = application.query("SHOW BINARY LOGS").await.unwrap();
-    let log: String = logs.last().unwrap().get(0).unwrap();
-    let old = old_data_of(&server, &["d/a.ibd", &log]).await;
-    let members = [Donor {
-        host: server.host.clone(),
-        port: server.port,
-        user: ADMIN.to_owned(),
-        password: PASSWORD.into(),
-        tls: PeerTls::Unverified,
-    }];
+    let old = old_data_of(&server, &server, &["d/a.ibd", &last_log(&server).await]).await;
+    let members = [as_member(&server)];
 
     application.query_drop("RENAME TABLE d.a TO d.b").await.unwrap();
     for (table, next, hands_over) in [("d.b", "d.c", false), ("d.c", "d.e", true)] {

@@ -57,6 +57,16 @@ impl MissingTables {
         }
     }
 
+    /// Notes a replicated change that the new data has yet to apply. That brings the table which it names.
+    pub fn expect(&mut self, change: TableChange) {
+        match self.normalized(change) {
+            TableChange::Create(table) | TableChange::Ensure(table) | TableChange::Rename(_, table) => {
+                self.found(&table)
+            }
+            TableChange::Drop(_) | TableChange::DropSchema(_) => {}
+        }
+    }
+
     /// Applies a replicated change. Returns the new name of a missing table, which the new data may have.
     pub fn apply(&mut self, change: TableChange) -> Option<Table> {
         match self.normalized(change) {

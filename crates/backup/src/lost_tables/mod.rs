@@ -1,7 +1,8 @@
 //! W4: finds the tables whose only copy may be in the data that a rebuild has replaced.
 //!
 //! A table counts as lost unless the new server opens it, the quarantine has its creation, or a member's binary log shows
-//! that it was dropped or renamed after the old data's last transaction. Whatever cannot be read accounts for nothing.
+//! that it was dropped or renamed after the old data's last transaction, or that the new server will yet create it. Whatever
+//! cannot be read accounts for nothing.
 
 mod member_log;
 mod old_log;
@@ -44,6 +45,8 @@ pub async fn lost_tables(
     own: &MysqlClient,
     members: impl Future<Output = Vec<Donor>>,
 ) -> Result<Vec<Table>, CopyError> {
+    // The applier continues, so its position is read before the files are listed.
+    let applied = own.executed(QUERY_TIMEOUT).await?;
     let swap = old.swap.clone();
     let tables = blocking(move || tables_only_in(swap.old(), swap.data())).await?;
     if tables.is_empty() {
@@ -73,7 +76,7 @@ pub async fn lost_tables(
         }
         let mut unexplained = missing.clone();
         // The next member's log may have what this one does not yield.
-        let searching = search_across_handover(member, &shared, &mut own, &mut unexplained);
+        let searching = search_across_handover(member, &shared, &applied, &mut own, &mut unexplained);
         match timeout(SEARCH_TIMEOUT, Box::pin(searching)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
@@ -92,18 +95,19 @@ pub async fn lost_tables(
 async fn search_across_handover(
     member: &Donor,
     shared: &GtidSet,
+    applied: &GtidSet,
     own: &mut Link,
     missing: &mut MissingTables,
 ) -> Result<(), CopyError> {
     let before = missing.clone();
     for _ in 1..ATTEMPTS {
-        match search(member, shared, own, missing).await {
+        match search(member, shared, applied, own, missing).await {
             Err(CopyError::Sql(error)) if is_turned_away(&error) => sleep(HANDOVER_PAUSE).await,
             outcome => return outcome,
         }
         missing.clone_from(&before);
     }
-    search(member, shared, own, missing).await
+    search(member, shared, applied, own, missing).await
 }
 
 fn is_turned_away(error: &SqlError) -> bool {
@@ -113,9 +117,13 @@ fn is_turned_away(error: &SqlError) -> bool {
 async fn search(
     member: &Donor,
     shared: &GtidSet,
+    applied: &GtidSet,
     own: &mut Link,
     missing: &mut MissingTables,
 ) -> Result<(), CopyError> {
+    if !applied.contains_set(shared) {
+        Box::pin(expect_unapplied(member, &applied.intersect(shared), missing)).await?;
+    }
     let mut log = MemberLog::open(member).await?;
     let mut later = LaterChanges::new(shared, log.seek_last_of(shared).await?);
     let mut has_looked_up = false;
@@ -134,6 +142,22 @@ async fn search(
                 has_looked_up = true;
             }
         }
+    }
+    Ok(())
+}
+
+/// Accounts for the tables that the old data got by replication while the copy was made.
+async fn expect_unapplied(
+    member: &Donor,
+    applied: &GtidSet,
+    missing: &mut MissingTables,
+) -> Result<(), CopyError> {
+    let mut log = MemberLog::open(member).await?;
+    let mut later = LaterChanges::new(applied, log.seek_last_of(applied).await?);
+    while missing.current_names().next().is_some()
+        && let Some(changes) = log.next_page(&mut later).await?
+    {
+        changes.into_iter().for_each(|change| missing.expect(change));
     }
     Ok(())
 }
