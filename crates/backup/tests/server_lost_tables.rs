@@ -55,14 +55,21 @@ async fn a_table_that_the_copy_has_yet_to_replicate_is_not_lost() {
     primary
         .sql(
             "CREATE DATABASE d; CREATE TABLE d.a (id INT); CREATE TABLE d.first (id INT); RENAME TABLE d.first TO d.b; \
-             SET sql_log_bin = 0; CREATE TABLE d.unlogged (id INT)",
+             CREATE TABLE d.again (id INT); DROP TABLE d.again; SET sql_log_bin = 0; CREATE TABLE d.again (id INT); \
+             CREATE TABLE d.ensured (id INT); CREATE TABLE d.later (id INT); SET sql_log_bin = 1; \
+             CREATE TABLE IF NOT EXISTS d.ensured (id INT)",
         )
         .await;
     let log = last_log(&primary).await;
-    let old = old_data_of(&copy, &primary, &["d/a.ibd", "d/b.ibd", "d/unlogged.ibd", &log]).await;
-    let lost =
-        Box::pin(lost_tables(&old, None, &copy.mysql_client, async { vec![as_member(&primary)] })).await;
-    assert_eq!(lost.unwrap(), [("d".to_owned(), "unlogged".to_owned())]);
+    let files = ["d/a.ibd", "d/b.ibd", "d/again.ibd", "d/ensured.ibd", "d/later.ibd", &log];
+    let old = old_data_of(&copy, &primary, &files).await;
+    primary
+        .sql("SET sql_log_bin = 0; DROP TABLE d.later; SET sql_log_bin = 1; CREATE TABLE d.later (id INT)")
+        .await;
+    let search = Box::pin(lost_tables(&old, None, &copy.mysql_client, async { vec![as_member(&primary)] }));
+    let mut lost: Vec<String> = search.await.unwrap().into_iter().map(|(_, name)| name).collect();
+    lost.sort();
+    assert_eq!(lost, ["again", "ensured", "later"]);
 }
 
 #[tokio::test]

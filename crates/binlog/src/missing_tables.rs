@@ -57,13 +57,23 @@ impl MissingTables {
         }
     }
 
-    /// Notes a replicated change that the new data has yet to apply. That brings the table which it names.
+    /// Steps back over a replicated change that the old data has applied, and the new data has yet to apply.
     pub fn expect(&mut self, change: TableChange) {
-        match self.normalized(change) {
-            TableChange::Create(table) | TableChange::Ensure(table) | TableChange::Rename(_, table) => {
-                self.found(&table)
+        let dropped: Vec<_> = match self.normalized(change) {
+            TableChange::Create(table) => return self.found(&table),
+            TableChange::Rename(from, to) => {
+                self.rename(&to, from);
+                return;
             }
-            TableChange::Drop(_) | TableChange::DropSchema(_) => {}
+            TableChange::Ensure(_) => return,
+            TableChange::Drop(table) => vec![table],
+            TableChange::DropSchema(schema) => {
+                self.current_names().filter(|it| it.0 == schema).cloned().collect()
+            }
+        };
+        // The old data has got such a table without the binary log since.
+        for table in dropped {
+            self.displaced.extend(self.followed.remove(&table));
         }
     }
 
@@ -99,24 +109,43 @@ pub struct LaterChanges<'a> {
     shared: &'a GtidSet,
     seen: GtidSet,
     has_passed_shared: bool,
+    /// The changes that follow these transactions do not count.
+    end: Option<&'a GtidSet>,
+    has_ended: bool,
 }
 
 impl<'a> LaterChanges<'a> {
     /// `shared` is the replicated part of the old log, and `before` is what precedes the first event.
     #[must_use]
     pub fn new(shared: &'a GtidSet, before: GtidSet) -> Self {
-        Self { shared, seen: before, has_passed_shared: false }
+        Self { shared, seen: before, has_passed_shared: false, end: None, has_ended: false }
+    }
+
+    /// Leaves out the changes that follow `end`.
+    #[must_use]
+    pub fn until(self, end: &'a GtidSet) -> Self {
+        Self { end: Some(end), ..self }
+    }
+
+    /// Returns whether the events so far have included the last transaction of `end`.
+    #[must_use]
+    pub fn has_reached_end(&self) -> bool {
+        self.end.is_some_and(|end| self.seen.contains_set(end))
+    }
+
+    /// Returns whether no further change can count.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        self.has_ended
     }
 
     /// Takes the next event, and returns its changes if they count.
     pub fn step(&mut self, event: &ListedEvent) -> Vec<TableChange> {
-        if self.has_passed_shared {
-            return event.table_changes();
-        }
         if let Some(gtid) = event.gtid() {
-            self.has_passed_shared = self.seen.contains_set(self.shared);
+            self.has_passed_shared = self.has_passed_shared || self.seen.contains_set(self.shared);
+            self.has_ended = self.has_reached_end();
             add_received(&mut self.seen, gtid);
         }
-        Vec::new()
+        if self.has_passed_shared && !self.has_ended { event.table_changes() } else { Vec::new() }
     }
 }

@@ -60,9 +60,7 @@ pub async fn lost_tables(
         let changes = blocking(move || old_log::quarantined_changes(&quarantine)).await?;
         changes.into_iter().rev().for_each(|change| missing.undo(change));
     }
-    for table in missing.current_names().cloned().collect::<Vec<_>>() {
-        look_up(&mut own, &table, &mut missing).await?;
-    }
+    look_up_all(&mut own, &mut missing).await?;
     let of = old.clone();
     let shared = blocking(move || Ok(old_log::logged(&of).unwrap_or_default())).await?.intersect(&old.known);
     let began = Instant::now();
@@ -122,7 +120,7 @@ async fn search(
     missing: &mut MissingTables,
 ) -> Result<(), CopyError> {
     if !applied.contains_set(shared) {
-        Box::pin(expect_unapplied(member, &applied.intersect(shared), missing)).await?;
+        Box::pin(expect_unapplied(member, shared, applied, own, missing)).await?;
     }
     let mut log = MemberLog::open(member).await?;
     let mut later = LaterChanges::new(shared, log.seek_last_of(shared).await?);
@@ -149,15 +147,34 @@ async fn search(
 /// Accounts for the tables that the old data got by replication while the copy was made.
 async fn expect_unapplied(
     member: &Donor,
+    shared: &GtidSet,
     applied: &GtidSet,
+    own: &mut Link,
     missing: &mut MissingTables,
 ) -> Result<(), CopyError> {
+    let applied = applied.intersect(shared);
     let mut log = MemberLog::open(member).await?;
-    let mut later = LaterChanges::new(applied, log.seek_last_of(applied).await?);
-    while missing.current_names().next().is_some()
-        && let Some(changes) = log.next_page(&mut later).await?
+    let mut unapplied = LaterChanges::new(&applied, log.seek_last_of(&applied).await?).until(shared);
+    let mut changes = Vec::new();
+    while !unapplied.has_ended()
+        && let Some(page) = log.next_page(&mut unapplied).await?
     {
-        changes.into_iter().for_each(|change| missing.expect(change));
+        changes.extend(page);
+    }
+    if !unapplied.has_reached_end() {
+        return Ok(());
+    }
+    let mut earlier = missing.clone();
+    changes.into_iter().rev().for_each(|change| earlier.expect(change));
+    look_up_all(own, &mut earlier).await?;
+    missing.intersect(&earlier);
+    // The new server may have applied a rename meanwhile.
+    look_up_all(own, missing).await
+}
+
+async fn look_up_all(own: &mut Link, missing: &mut MissingTables) -> Result<(), CopyError> {
+    for table in missing.current_names().cloned().collect::<Vec<_>>() {
+        look_up(own, &table, missing).await?;
     }
     Ok(())
 }
