@@ -53,8 +53,8 @@ impl MariaDbCache {
         before.clone()
     }
 
-    pub(super) fn set_no_ops(&self, no_ops: Option<NoOps>) {
-        *self.no_ops.lock().unwrap_or_else(PoisonError::into_inner) = no_ops;
+    pub(super) fn set_no_ops(&self, no_ops: NoOps) {
+        *self.no_ops.lock().unwrap_or_else(PoisonError::into_inner) = Some(no_ops);
     }
 
     pub(super) fn no_ops(&self) -> Option<NoOps> {

@@ -22,7 +22,8 @@ use crate::peer_login::log_in;
 use crate::{PeerTls, Secret};
 
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(1);
-const IS_WAITING: &str = "SELECT @@global.rpl_semi_sync_master_enabled";
+/// No replica that has the GTID would acknowledge a no-op. A server that logs nothing omits real changes too.
+const MAY_LOG: &str = "SELECT @@global.log_slave_updates AND NOT @@global.rpl_semi_sync_master_enabled";
 
 /// The server that a replica is pointed at.
 #[derive(Clone)]
@@ -48,42 +49,41 @@ impl Source {
 pub(super) struct NoOps {
     before: GtidSet,
     after: GtidSet,
-    source: Source,
+    source: Option<Source>,
 }
 
 impl Control {
-    /// Logs the omitted GTIDs of a server that has applied everything. Returns the log's state before and afterwards.
-    pub(crate) async fn mariadb_log_omitted(
-        &mut self,
-        what: &str,
-        until: Instant,
-    ) -> Result<(GtidSet, GtidSet), SqlError> {
-        let sets = self.link()?.query(what, format!("{}; {IS_WAITING}", Applied::SQL), until).await?;
+    /// Logs the omitted GTIDs of a server that has applied everything, and remembers them for [`step_back`].
+    pub(crate) async fn mariadb_log_omitted(&mut self, what: &str, until: Instant) -> Result<(), SqlError> {
+        let link = self.link()?;
+        let sets = link.query(what, format!("{}; {MAY_LOG}", Applied::SQL), until).await?;
         let applied = Applied::of(what, sets.first())?;
-        let commits_wait = sets.get(1).and_then(|rows| text(rows.first()?, 0)).as_deref() != Some("0");
+        let may_log = sets.get(1).and_then(|rows| text(rows.first()?, 0)).as_deref() == Some("1");
         // Before its first marker, a server may have applied real changes without `log_slave_updates`.
         let has_marker = last_term(&applied.logged).is_some_and(|term| term > 0);
-        let gtids = if commits_wait || !has_marker { Vec::new() } else { omitted(&applied) };
-        self.log_no_ops(what, &gtids, until).await?;
+        let gtids = omitted(&applied);
+        if !may_log || !has_marker || gtids.is_empty() {
+            return Ok(());
+        }
         let mut after = applied.logged.clone();
-        gtids.into_iter().for_each(|gtid| insert(&mut after, gtid));
-        Ok((applied.logged, after))
+        gtids.iter().for_each(|gtid| insert(&mut after, *gtid));
+        link.mariadb_cache.set_no_ops(NoOps { before: applied.logged, after, source: None });
+        self.log_no_ops(what, &gtids, until).await
     }
 
-    /// Logs the omitted GTIDs before a change of source, and remembers them for [`step_back`].
+    /// Logs the omitted GTIDs before a change of source.
     pub(super) async fn log_omitted_for(
         &mut self,
         source: Source,
         what: &str,
         until: Instant,
     ) -> Result<(), SqlError> {
-        let (mut before, after) = self.mariadb_log_omitted(what, until).await?;
+        self.mariadb_log_omitted(what, until).await?;
         let cache = &self.link()?.mariadb_cache;
-        // The log may still end with the no-ops of the last change.
-        if let Some(earlier) = cache.no_ops().filter(|earlier| earlier.after == after) {
-            before = earlier.before;
+        // The log may also end with the no-ops of an earlier change or promotion.
+        if let Some(no_ops) = cache.no_ops() {
+            cache.set_no_ops(NoOps { source: Some(source), ..no_ops });
         }
-        cache.set_no_ops((before != after).then_some(NoOps { before, after, source }));
         Ok(())
     }
 
@@ -121,11 +121,13 @@ pub(super) async fn step_back(
     until: Instant,
 ) -> Result<(), SqlError> {
     let Some(no_ops) = link.mariadb_cache.no_ops() else { return Ok(()) };
-    if no_ops.after != state.logged || !state.unapplied().is_empty() {
+    let Some(source) = &no_ops.source else { return Ok(()) };
+    let is_strict = state.gtid_mode_on && state.log_replica_updates;
+    if !is_strict || no_ops.after != state.logged || !state.unapplied().is_empty() {
         return Ok(());
     }
     // The receiver reports a source that does not answer.
-    let Ok(source) = no_ops.source.read(what, until.min(Instant::now() + SOURCE_TIMEOUT)).await else {
+    let Ok(source) = source.read(what, until.min(Instant::now() + SOURCE_TIMEOUT)).await else {
         return Ok(());
     };
     let is_passed = |gtid: &Position| {
