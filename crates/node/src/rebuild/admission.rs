@@ -40,7 +40,11 @@ pub async fn admit(host: &impl Host, mut request: CheckRequest) -> Result<Admiss
     // A refused check is repeated every few seconds, so this comes before the donor measures its data.
     let space = check_disk(host, &request).await?;
     let facts = donor_facts(host, &NodeId::new(best.id.clone()), request.tables_accepted).await?;
-    let method = choose_method(host, &request.recipient, request.wanted, &best.id, &facts).await?;
+    // Such a donor was chosen for a logical copy. Its XA transactions would fail any other.
+    let stays_logical =
+        best.clone_may_deadlock && request.recipient.copies_logically && facts.logical == Some(Ok(()));
+    let wanted = request.wanted.or(stays_logical.then_some(CopyMethod::Logical));
+    let method = choose_method(host, &request.recipient, wanted, &best.id, &facts).await?;
     let needed = check_space(&space, &best.id, &facts)?;
     if !request.dry_run {
         take_lock(host, &request).await?;
