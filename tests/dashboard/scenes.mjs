@@ -402,6 +402,7 @@ export function sites() {
   const scene = named(healthy(5));
   for (const [at, { status: one }] of scene.cluster.nodes.entries()) {
     one.sites = { active: 'east', lag_ms: at === 0 ? { west: 2_000 } : {} };
+    one.site = at < 3 ? 'east' : 'west';
     if (at >= 3) one.state = 'IDLE';
     for (const [place, member] of one.members.entries())
       Object.assign(member, place < 3 ? { site: 'east' } : { site: 'west', standing: 'idle', standby: true });
