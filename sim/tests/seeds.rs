@@ -84,12 +84,23 @@ fn the_log_changes_nothing() {
     assert_eq!(told.messages, untold.messages);
 }
 
-/// Replays the regression schedules.
 #[test]
-fn kept_schedules_are_clean() {
-    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/schedules")).unwrap() {
-        let path = entry.unwrap().path();
-        let text = std::fs::read_to_string(&path).unwrap();
+fn even_kept_schedules_are_clean() {
+    replay_every_second_schedule(0);
+}
+
+#[test]
+fn odd_kept_schedules_are_clean() {
+    replay_every_second_schedule(1);
+}
+
+/// Replays half of the regression schedules. All of them take nearly a minute on one core.
+fn replay_every_second_schedule(first: usize) {
+    let entries = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/schedules")).unwrap();
+    let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    for path in paths.iter().skip(first).step_by(2) {
+        let text = std::fs::read_to_string(path).unwrap();
         let schedule: Schedule = text.parse().unwrap();
         let violation = run(&schedule, Subject::real(), LogOptions::default()).violation;
         assert!(violation.is_none(), "{}: {violation:?}", path.display());
